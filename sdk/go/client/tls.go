@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"net/url"
 	"strings"
@@ -22,29 +23,39 @@ type TLSFiles struct {
 	// Identity is a DNS or URI name that the node's certificate must have, such as "gofer://shop/web-1".
 	// If it is empty, every node of the CA is accepted.
 	Identity string
-	// CRL holds revocation lists, and may be empty. The file is read again for each connection.
+	// CRL holds revocation lists, and may be empty. A connection fails while the file is unusable.
 	CRL string
 	// CAData, CertData and KeyData take PEM text, up to 4 MiB, in place of the paths CA, Cert and Key.
 	CAData, CertData, KeyData string
+	// Logger gets a warning when a file becomes unusable. The default is log.Default().
+	Logger interface{ Printf(string, ...any) }
 }
 
 // LoadTLS returns a configuration for Options.TLS that checks the node's certificate against the CA and the
 // identity, and not against the host that was dialled. Errors match ErrTLS.
+//
+// Each connection reads the files again, so a renewal needs no restart. While the CA file is unusable, or the
+// certificate and its key are, their last good content is used. Certificates has only the first pair, and
+// GetClientCertificate takes precedence over it.
 func LoadTLS(files TLSFiles) (*tls.Config, error) {
-	authorities, err := readCertificates(pemSource{"CA", files.CA, files.CAData})
+	if files.Logger == nil {
+		files.Logger = log.Default()
+	}
+	ca := pemSource{"CA", files.CA, files.CAData}
+	trusted, err := newRenewable(files.Logger.Printf, func() (trust, error) { return readTrust(ca) }, ca)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := readRevocations(files.CRL); err != nil {
 		return nil, err
 	}
-	roots, lower := splitAuthorities(authorities)
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		// Go's own check insists on a host name. VerifyConnection replaces it.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
-			chains, err := verifyChain(state.PeerCertificates, roots, lower)
+			cas := trusted.current()
+			chains, err := verifyChain(state.PeerCertificates, cas.roots, cas.lower)
 			if err != nil {
 				return err
 			}
@@ -52,7 +63,7 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 			if err != nil {
 				return err
 			}
-			if err := lists.check(chains, authorities); err != nil {
+			if err := lists.check(chains, cas.all); err != nil {
 				return err
 			}
 			return verifyNode(state.PeerCertificates[0], files.Identity)
@@ -61,13 +72,32 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 	cert := pemSource{"certificate", files.Cert, files.CertData}
 	key := pemSource{"private key", files.Key, files.KeyData}
 	if cert.isGiven() || key.isGiven() {
-		pair, err := readKeyPair(cert, key)
+		pairs, err := newRenewable(files.Logger.Printf, func() (tls.Certificate, error) { return readKeyPair(cert, key) }, cert, key)
 		if err != nil {
 			return nil, err
 		}
-		config.Certificates = []tls.Certificate{pair}
+		config.Certificates = []tls.Certificate{pairs.good}
+		config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			pair := pairs.current()
+			if request.SupportsCertificate(&pair) != nil {
+				return new(tls.Certificate), nil // Go sends none in that case, and a token may still admit the client.
+			}
+			return &pair, nil
+		}
 	}
 	return config, nil
+}
+
+// trust is the content of a CA file.
+type trust struct {
+	all, lower []*x509.Certificate
+	roots      *x509.CertPool
+}
+
+func readTrust(source pemSource) (trust, error) {
+	all, err := readCertificates(source)
+	roots, lower := splitAuthorities(all)
+	return trust{all: all, lower: lower, roots: roots}, err
 }
 
 // readCertificates skips a certificate that Go cannot parse, as long as another one is left: one odd CA in a company's

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"math/big"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,64 @@ func TestCredentialsFromMemory(t *testing.T) {
 
 	given.Key = p.path("ca/a.key")
 	fails(t, errorOf(LoadTLS(given)), ErrTLS)
+}
+
+func TestEachConnectionUsesTheLastGoodFiles(t *testing.T) {
+	t.Parallel()
+	p, ctx := newPlace(t), testContext(t)
+	nodes := map[string]testNode{}
+	for _, ca := range []string{"old", "new"} {
+		p.run("cert", "init", "--cluster", clusterOf(t), "--dir", ca)
+		p.run("cert", "issue", ca, "--dir", ca)
+		p.run("cert", "client", "app", "--dir", ca)
+		nodes[ca] = p.start(ca, "--tls-ca", ca+"/ca.crt", "--tls-cert", ca+"/"+ca+".crt", "--tls-key", ca+"/"+ca+".key")
+	}
+	read := func(name string) string {
+		text, err := os.ReadFile(p.path(name))
+		check(t, err)
+		return string(text)
+	}
+	for _, name := range []string{"ca.crt", "app.crt", "app.key"} {
+		p.write(name, read("old/"+name))
+	}
+	logs := make(logChannel, 16)
+	config, err := LoadTLS(TLSFiles{CA: p.path("ca.crt"), Cert: p.path("app.crt"), Key: p.path("app.key"), Logger: logs})
+	check(t, err)
+	expect := func(ca string, warningCount int) {
+		t.Helper()
+		for i := 0; i < 2; i++ {
+			check(t, dial(t, nodes[ca].clientPort, &Options{TLS: config}).Ping(ctx))
+		}
+		equal(t, len(logs), warningCount)
+	}
+	expect("old", 0)
+	p.write("app.crt", read("new/app.crt")) // It does not match the key yet.
+	expect("old", 1)
+	p.write("ca.crt", read("new/ca.crt")[:200])
+	expect("old", 2)
+	p.write("app.key", read("new/app.key"))
+	p.write("ca.crt", read("new/ca.crt"))
+	expect("new", 2)
+	fails(t, errorOf(Dial(ctx, nodes["old"].clientPort, &Options{TLS: config})), ErrTLS)
+	check(t, os.Remove(p.path("ca.crt")))
+	check(t, os.Remove(p.path("app.key")))
+	expect("new", 4)
+}
+
+func TestNamedPipeIsReadOnlyOnce(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	p.run("cert", "init", "--cluster", clusterOf(t), "--dir", "ca")
+	p.run("cert", "issue", "a", "--dir", "ca")
+	node := p.start("a", "--tls-ca", "ca/ca.crt", "--tls-cert", "ca/a.crt", "--tls-key", "ca/a.key")
+	key, err := os.ReadFile(p.path("ca/a.key"))
+	check(t, err)
+	check(t, exec.Command("mkfifo", p.path("pipe")).Run())
+	written := inBackground(func() error { return os.WriteFile(p.path("pipe"), key, 0) })
+	config, err := LoadTLS(TLSFiles{CA: p.path("ca/ca.crt"), Cert: p.path("ca/a.crt"), Key: p.path("pipe")})
+	check(t, err)
+	check(t, <-written)
+	dial(t, node.clientPort, &Options{TLS: config})
 }
 
 func TestPEMAsPeopleSaveIt(t *testing.T) {

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-var tokenLine = regexp.MustCompile(`^([!-~]+)([` + pemSpaces + `]+(?i:read-only|read-write))?([` + pemSpaces + `]+#.*)?$`)
+// tokenLine matches only the first word. A role or rules may follow, and are for the node to judge.
+var tokenLine = regexp.MustCompile(`^([!-~]+)([` + pemSpaces + `]|$)`)
 
 const minFileToken = 16
 
@@ -28,7 +29,7 @@ func readToken(path string) (string, error) {
 		match := tokenLine.FindStringSubmatch(line)
 		if match == nil || len(match[1]) < minFileToken || len(match[1]) > maxToken {
 			return "", failure(ErrUnauthorized,
-				"token file %s: line %d is not a token of %d to %d printable ASCII characters, with an optional role",
+				"token file %s: line %d does not begin with a token of %d to %d printable ASCII characters",
 				path, index+1, minFileToken, maxToken)
 		}
 		token := match[1]

@@ -12,12 +12,15 @@ func TestTokenFile(t *testing.T) {
 	const token = "0123456789abcdef"
 	p := place{t: t, folder: t.TempDir()}
 	fails(t, errorOf(readToken(p.path("token"))), ErrUnauthorized)
-	for _, text := range []string{token, "\ufeff# shop\r\n\r\n " + token + "\tRead-Write # new\r\nold" + token} {
+	for _, text := range []string{
+		token, "\ufeff# shop\r\n\r\n " + token + "\tRead-Write # new\r\nold" + token,
+		token + " read:value:flags write:service:cart # cart", token + "\u00a0later-role", token + "\n'bad'\n",
+	} {
 		p.write("token", text)
 		got, err := readToken(p.path("token"))
 		equal(t, []any{got, err}, []any{token, nil})
 	}
-	for _, text := range []string{"", "#" + token, "short", `"` + token + `"`, "Bearer " + token, strings.Repeat(token, 16)} {
+	for _, text := range []string{"", "#" + token, "short", `"` + token + `"`, "Bearer " + token, token + "é", strings.Repeat(token, 16)} {
 		p.write("token", text)
 		_, err := readToken(p.path("token"))
 		fails(t, err, ErrUnauthorized)
