@@ -154,18 +154,11 @@ func (w *sharedWatcher) note(id sharedID) {
 	} else {
 		w.needsListing = true
 	}
-	w.signal()
+	signal(w.wake)
 }
 
 // lag makes the watcher compare all values with what the consumer has.
 func (w *sharedWatcher) lag() {
 	w.needsListing = true
-	w.signal()
-}
-
-func (w *sharedWatcher) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	signal(w.wake)
 }

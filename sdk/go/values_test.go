@@ -144,25 +144,74 @@ func TestValueExpires(t *testing.T) {
 	wantError(t, errorOf(key.Get(n, "")), ErrNotFound)
 }
 
-func TestSlowWatcherIsResynchronized(t *testing.T) {
-	n := start(t, Config{Name: "a"})
-	slow, err := n.Watch(testContext(t), Selector{})
+// writeEach makes changes one at a time, so that the library merges none of them. It returns when all watches have them.
+func writeEach(t *testing.T, n *Node, count int, write func(i int) error) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
+	fast, err := n.Watch(ctx, Selector{KeyGroup: "pace"})
 	must(t, err)
-	last, err := n.Watch(testContext(t), Selector{Key: "last"})
-	must(t, err)
-	const count = queueLength + 100
 	for i := 0; i < count; i++ {
-		must(t, n.Set("g", fmt.Sprint(i), i))
+		must(t, write(i))
+		mark := fmt.Sprintf("%p %d", fast, i)
+		must(t, n.Set("pace", "mark", mark))
+		for receive(t, fast).Value != mark {
+		}
 	}
-	must(t, n.Set("g", "last", 0))
-	receive(t, last)
+}
 
-	for receive(t, slow).Kind != ChangeReset {
+func TestWatcherThatIsNotBehindGetsEveryChangeInOrder(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	changes, err := n.Watch(testContext(t), Selector{KeyGroup: "g"})
+	must(t, err)
+	writeEach(t, n, queueLength, func(i int) error { return n.Set("g", fmt.Sprint(i%3), i) })
+	for i := 0; i < queueLength; i++ {
+		equal(t, receive(t, changes).Value, i)
 	}
-	for state := map[string]bool{}; len(state) < count+1; {
+}
+
+func TestSlowWatcherSkipsToTheNewestValues(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	writeEach(t, n, 2, func(i int) error { return n.Set("g", []string{"deleted", "same"}[i], "old") })
+	slow, err := n.Watch(testContext(t), Selector{KeyGroup: "g"})
+	must(t, err)
+	const keyCount, count = 100, queueLength + 500
+	want := map[string]any{"same": "old", "last": 0}
+	writeEach(t, n, count, func(i int) error {
+		want[fmt.Sprint(i%keyCount)] = i
+		return n.Set("g", fmt.Sprint(i%keyCount), i)
+	})
+	writeEach(t, n, 1, func(int) error { return n.Delete("g", "deleted") })
+	writeEach(t, n, 1, func(int) error { return n.Set("g", "last", 0) })
+
+	got, received, previous := map[string]any{}, 0, -1
+	for ; got["last"] == nil; received++ {
 		change := receive(t, slow)
-		equal(t, change.Kind, ChangeSet)
-		state[change.Key] = true
+		switch number, isNumber := change.Value.(int); {
+		case change.Kind == ChangeReset:
+			t.Fatal("the watch was reset")
+		case change.Kind == ChangeDeleted:
+			equal(t, change.Value, got[change.Key])
+			delete(got, change.Key)
+			continue
+		case isNumber && change.Key != "last":
+			equal(t, number > previous, true)
+			previous = number
+		}
+		got[change.Key] = change.Value
+	}
+	equal(t, got, want)
+	equal(t, received < count, true)
+}
+
+func TestWatchBeginsAgainIfTheLibraryDroppedEvents(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	writeEach(t, n, 1, func(int) error { return n.Set("g", "k", 1) })
+	changes, err := n.Watch(testContext(t), Selector{KeyGroup: "g"})
+	must(t, err)
+	n.resetWatchers()
+	for _, kind := range []ChangeKind{ChangeSet, ChangeReset, ChangeSet} {
+		equal(t, receive(t, changes).Kind, kind)
 	}
 }
 
@@ -176,22 +225,40 @@ func TestErrorsNameTheirCause(t *testing.T) {
 
 func TestWatchQueueIsLimitedInBytes(t *testing.T) {
 	n := start(t, Config{Name: "a"})
-	slow, err := n.Watch(testContext(t), Selector{})
-	must(t, err)
-	fast, err := n.Watch(testContext(t), Selector{})
+	// The watch holds this value until the consumer reads, so all changes wait in its backlog.
+	writeEach(t, n, 1, func(int) error { return n.Set("g", "k", []byte{0}) })
+	slow, err := n.Watch(testContext(t), Selector{KeyGroup: "g"})
 	must(t, err)
 	value := make([]byte, 2<<20)
 	const count = 36
-	for i := 0; i < count; i++ {
-		value[0] = byte(i)
-		must(t, n.Set("g", "k", value))
-		equal(t, receive(t, fast).Kind, ChangeSet)
-	}
-	for i := 1; receive(t, slow).Kind != ChangeReset; i++ {
-		if i == count {
-			t.Fatal("72 MiB of changes were queued")
+	writeEach(t, n, count, func(i int) error {
+		value[0] = byte(i + 1)
+		return n.Set("g", "k", value)
+	})
+	for i := 1; ; i++ {
+		change := receive(t, slow)
+		if change.Kind != ChangeSet || i == count {
+			t.Fatalf("change %d is a %s; want fewer sets than writes, and no reset", i, change.Kind)
+		}
+		if change.Value.([]byte)[0] == count {
+			return
 		}
 	}
+}
+
+func TestBacklogLimitsOnlyTheDeletionsThatStillWait(t *testing.T) {
+	value := strings.Repeat("x", 2<<20)
+	change := func(kind ChangeKind, key int) Change { return Change{kind, Delta{Key: fmt.Sprint(key), Value: value}} }
+	var b backlog
+	for key := 0; key < 100; key++ {
+		b.push(change(ChangeDeleted, key))
+		b.push(change(ChangeSet, key))
+	}
+	equal(t, b.needsReset, false)
+	for key := 0; key < 100; key++ {
+		b.push(change(ChangeDeleted, key))
+	}
+	equal(t, []any{b.needsReset, len(b.newest)}, []any{true, 0})
 }
 
 func TestSnapshotHidesOlderChanges(t *testing.T) {

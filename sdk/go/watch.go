@@ -34,12 +34,30 @@ func (c Change) size() int {
 
 type watcher struct {
 	selector Selector
-	changes  *queue[Change]
+	wake     chan struct{}
+	backlog  backlog
+}
+
+// take empties the backlog.
+func (w *watcher) take(n *Node) backlog {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	taken := w.backlog
+	w.backlog = backlog{}
+	return taken
+}
+
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
 }
 
 // Watch delivers the selected values, first the current ones and then their changes. Gossip may skip
 // intermediate values of a key, and a value may come twice. A consumer that falls 1,024 changes or
-// 64 MiB behind gets ChangeReset. The channel is closed when ctx ends or the node stops.
+// 64 MiB behind skips to the newest change of each key. It gets ChangeReset only if the node itself has
+// dropped events, or if 64 MiB of deletions wait. The channel is closed when ctx ends or the node stops.
 //
 // When a member restarts with a data directory, only the values that differ are delivered. The
 // Generation and Version of a delivered value can therefore be older than those that Get returns.
@@ -48,7 +66,7 @@ func (n *Node) Watch(ctx context.Context, selector Selector) (<-chan Change, err
 	if err := n.checkWait(ctx, op); err != nil {
 		return nil, err
 	}
-	w := &watcher{selector, newQueue(Change{Kind: ChangeReset}, Change.size)}
+	w := &watcher{selector: selector, wake: make(chan struct{}, 1)}
 	n.setWatching(w, true)
 	current, err := n.List(selector)
 	if err != nil {
@@ -118,33 +136,30 @@ func (n *Node) forward(ctx context.Context, w *watcher, current []Delta, out cha
 		}
 		current = nil
 		select {
-		case change := <-w.changes.items:
-			if !sent.covers(change) && !send(change) {
-				return
-			}
-			if change.Kind == ChangeReset {
-				n.discardChanges(w)
-				n.setWatching(w, true) // A discarded change may belong to a member that is just joining.
-				sent = snapshot{}
-				var err error
-				if current, err = n.List(w.selector); err != nil {
-					return
-				}
-			}
+		case <-w.wake:
 		case <-ctx.Done():
 			return
 		case <-n.life.Done():
 			return
 		}
-	}
-}
-
-// discardChanges empties the queue before a new snapshot, which includes those changes.
-func (n *Node) discardChanges(w *watcher) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for len(w.changes.items) > 0 {
-		<-w.changes.items
+		taken := w.take(n)
+		for _, change := range taken.inOrder() {
+			if !sent.covers(change) && !send(change) {
+				return
+			}
+		}
+		if taken.needsReset {
+			if !send(Change{Kind: ChangeReset}) {
+				return
+			}
+			w.take(n)              // The new snapshot includes these changes.
+			n.setWatching(w, true) // A discarded change may belong to a member that is just joining.
+			sent = snapshot{}
+			var err error
+			if current, err = n.List(w.selector); err != nil {
+				return
+			}
+		}
 	}
 }
 
@@ -154,15 +169,17 @@ type snapshot map[valueID]valueVersion
 
 type valueID struct{ member, group, key string }
 
+func (d *Delta) id() valueID { return valueID{d.Member, d.KeyGroup, d.Key} }
+
 type valueVersion struct{ generation, version uint64 }
 
 func (s snapshot) add(d Delta) {
-	s[valueID{d.Member, d.KeyGroup, d.Key}] = valueVersion{d.Generation, d.Version}
+	s[d.id()] = valueVersion{d.Generation, d.Version}
 }
 
 // covers reports whether the snapshot already includes the change.
 func (s snapshot) covers(c Change) bool {
-	id := valueID{c.Member, c.KeyGroup, c.Key}
+	id := c.id()
 	seen, ok := s[id]
 	if !ok {
 		return false
@@ -195,7 +212,8 @@ func (n *Node) dispatchDelta(e *C.gb_event) {
 		if w.selector.matches(member, lend(borrow(view.group)), lend(borrow(view.key))) {
 			delta := newDelta(member, &view)
 			delta.Generation = uint64(e.generation)
-			w.changes.push(Change{kind, delta})
+			w.backlog.push(Change{kind, delta})
+			signal(w.wake)
 		}
 	}
 }
@@ -204,7 +222,8 @@ func (n *Node) resetWatchers() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for w := range n.watchers {
-		w.changes.push(Change{Kind: ChangeReset})
+		w.backlog.reset()
+		signal(w.wake)
 	}
 	for w := range n.sharedWatchers {
 		w.lag()
