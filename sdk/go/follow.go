@@ -87,8 +87,8 @@ func (n *Node) copyShared(w *sharedWatcher, values *mirror.Map[any]) bool {
 // FollowService is Follow for the instances of a service.
 func (n *Node) FollowService(ctx context.Context, service string) (*follow.Service, error) {
 	op := fmt.Sprintf("follow the service %.64q", service)
-	if service == "" {
-		return nil, &Error{op, ErrInvalid, "the name is empty"}
+	if !mirror.IsServiceName(service) {
+		return nil, &Error{op, ErrInvalid, mirror.ServiceNameRule}
 	}
 	instances, err := startMirror(ctx, n, op, func(life context.Context, instances *mirror.Map[mirror.Instance]) {
 		w := serviceWatcher{strings.ToLower(service), make(chan struct{}, 1)}

@@ -64,3 +64,11 @@ func TestFollowBeforeTheSyncAndAfterACrash(t *testing.T) {
 		return instance.IsFallback && instance.Port == 81
 	})
 }
+
+func TestImpossibleServiceNameIsRefused(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	for _, name := range []string{"cart.api", "-cart", "cart\n", "café"} {
+		wantError(t, errorOf(n.FollowService(testContext(t), name)), ErrInvalid)
+		wantError(t, errorOf(n.WatchService(testContext(t), name)), ErrInvalid)
+	}
+}

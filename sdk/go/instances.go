@@ -138,6 +138,9 @@ func (n *Node) WatchService(ctx context.Context, service string) (<-chan []catal
 	if err := n.checkWait(ctx, "watch a service"); err != nil {
 		return nil, err
 	}
+	if service != "" && !mirror.IsServiceName(service) {
+		return nil, &Error{fmt.Sprintf("watch the service %.64q", service), ErrInvalid, mirror.ServiceNameRule}
+	}
 	w := serviceWatcher{strings.ToLower(service), make(chan struct{}, 1)}
 	w.wake <- struct{}{}
 	setWatcher(n, n.serviceWatchers, w, true)
@@ -181,10 +184,7 @@ func (n *Node) wakeServiceWatchers(service string) {
 	defer n.mu.Unlock()
 	for w := range n.serviceWatchers {
 		if service == "" || w.service == "" || w.service == service {
-			select {
-			case w.wake <- struct{}{}:
-			default:
-			}
+			signal(w.wake)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
+	"github.com/kristianJW54/GoferBroke/sdk/go/internal/mirror"
 )
 
 // What a node with default limits refuses. Tests/conformance/refusals.json holds these rules to the node's.
@@ -23,13 +24,12 @@ const (
 )
 
 var (
-	serviceName   = regexp.MustCompile(`^\w([\w-]{0,61}\w)?$`)
 	hostText      = regexp.MustCompile(`^[\w.:-]{1,255}$`)
 	printableText = regexp.MustCompile(`^[^\p{Cc}\x{2028}\x{2029}]+$`)
 )
 
 func invalidService(kind *Error, name string) *Error {
-	return failure(kind, "a service's name has 1 to 63 letters, digits, underscores and inner hyphens, unlike %q", name)
+	return failure(kind, "%s, unlike %q", mirror.ServiceNameRule, name)
 }
 
 func validateDefinition(d catalog.Definition) error {
@@ -37,7 +37,7 @@ func validateDefinition(d catalog.Definition) error {
 	switch {
 	case d.Service == "":
 		return errNoServiceName
-	case !serviceName.MatchString(d.Service):
+	case !mirror.IsServiceName(d.Service):
 		return invalidService(ErrInvalidArgument, d.Service)
 	case d.Weight < 0 || d.Weight > maxWeight:
 		return failure(ErrBadRequest, "the weight must be from 1 to %d, not %d", maxWeight, d.Weight)

@@ -42,3 +42,16 @@ func TestStandInAnswersOrRefusesPlainCalls(t *testing.T) {
 	fails(t, errorOf(c.Members(ctx)), ErrBadRequest)
 	fails(t, errorOf(c.UserEvents(ctx, "")), ErrBadRequest)
 }
+
+func TestStandInConfirmsWrites(t *testing.T) {
+	standIn := NewStandIn()
+	defer standIn.Close()
+	ctx, c := testContext(t), standIn.Client()
+	for _, wait := range []int{0, 1, AllMembers, Majority} {
+		set, err := c.SetShared(ctx, "flags", "sale", true, &WriteOptions{Wait: wait})
+		check(t, err)
+		deleted, err := c.DeleteShared(ctx, "flags", "sale", &WriteOptions{Wait: wait})
+		check(t, err)
+		equal(t, []bool{set != nil, deleted != nil}, []bool{wait != 0, wait != 0})
+	}
+}

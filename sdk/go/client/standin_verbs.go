@@ -23,6 +23,7 @@ type standInRequest struct {
 	Verb, Name, ID, Output string
 	Health                 catalog.Health
 	Instance               catalog.Definition
+	Wait                   any
 }
 
 type standInWatch struct {
@@ -112,6 +113,9 @@ func (s *StandIn) perform(r standInRequest) (request, error) {
 	default:
 		return nil, unsupported(r.Verb)
 	}
+	if r.Wait != nil {
+		return request{"receipt": Receipt{Complete: true, Confirmed: []string{}, TooOld: []string{}, Missing: map[string]string{}}}, nil
+	}
 	return request{}, nil
 }
 
@@ -158,7 +162,7 @@ func (s *StandIn) each(ctx context.Context, verb string, fields request, visit f
 		w.state = func() map[standInTopic]request { return s.values }
 		w.filter = standInTopic{string(r.Group), string(r.Key)}
 	case "services", "services_watch":
-		if r.Name != "" && !serviceName.MatchString(r.Name) {
+		if r.Name != "" && !mirror.IsServiceName(r.Name) {
 			return invalidService(ErrBadRequest, r.Name)
 		}
 		w.state = s.instances

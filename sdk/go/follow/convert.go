@@ -23,6 +23,11 @@ var truth = map[string]bool{
 // convert takes a value of another type than T. It goes through text, so strconv checks every range.
 func convert[T Type](value any) (result T, ok bool) {
 	target := reflect.ValueOf(&result).Elem()
+	if target.Kind() == reflect.Slice {
+		text, isText := value.(string)
+		target.SetBytes([]byte(text))
+		return result, isText
+	}
 	var text string
 	switch value := value.(type) {
 	case []byte:

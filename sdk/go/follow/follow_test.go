@@ -55,3 +55,14 @@ func TestPickByZoneAndWeight(t *testing.T) {
 		t.Errorf("got %v, want about 3,000 and 1,000", counts)
 	}
 }
+
+func TestOnlyTextAndBytesAreReadAsBytes(t *testing.T) {
+	values := mirror.New[any](nil)
+	g := NewGroup("g", values, func(string, ...any) {})
+	values.Replace(map[string]any{"text": " é\n", "empty": "", "bytes": []byte{0xff}, "int": 1, "float": 1.5, "bool": true})
+	for key, want := range map[string]string{"text": " é\n", "empty": "", "bytes": "\xff", "int": "{}", "float": "{}", "bool": "{}"} {
+		if got := Get(g, key, []byte("{}")); string(got) != want {
+			t.Errorf("%s gave %q, want %q", key, got, want)
+		}
+	}
+}
