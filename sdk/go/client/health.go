@@ -119,17 +119,23 @@ func (a *Announcement) keepChecking(state checkState) {
 type checkState struct {
 	report
 	failures int // in a row
+	timeouts int // among those failures
 }
 
+// after marks an instance as timed out only while all failures since the last pass were timeouts. An overloaded server
+// mixes timeouts with errors, and each change of the mark would be gossiped.
 func (s checkState) after(result error) checkState {
 	if result == nil {
 		return checkState{report: report{health: catalog.Healthy}}
 	}
 	s.output = result.Error()
 	s.failures++
+	if errors.Is(result, errNoAnswer) {
+		s.timeouts++
+	}
 	if s.failures >= checkFailureLimit {
 		s.health = catalog.Failing
-		s.isTimedOut = errors.Is(result, errNoAnswer)
+		s.isTimedOut = s.timeouts == s.failures
 	}
 	return s
 }
@@ -145,6 +151,17 @@ func (c *serverCheck) run(ctx context.Context) error {
 	return nil
 }
 
+// serverName returns the name in a Host header, by which a server may choose its certificate. TLS allows no address there.
+func serverName(host string) string {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	if _, form := readIPv4(host); form != ipv4Other || strings.ContainsAny(host, ":[]") {
+		return "localhost"
+	}
+	return host
+}
+
 // get makes one request on a new connection, without a proxy, and follows no redirect.
 func (c *serverCheck) get(ctx context.Context, host string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -153,7 +170,7 @@ func (c *serverCheck) get(ctx context.Context, host string, timeout time.Duratio
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, c.listener.Network(), c.listener.String())
 		},
-		TLSClientConfig:     &tls.Config{InsecureSkipVerify: true}, // The peer is this process.
+		TLSClientConfig:     &tls.Config{ServerName: serverName(host), InsecureSkipVerify: true}, // The peer is this process.
 		TLSHandshakeTimeout: timeout,
 		DisableKeepAlives:   true,
 	}

@@ -52,6 +52,39 @@ func TestOnlyTwoFailuresInARowFailACheck(t *testing.T) {
 	equal(t, healths, []catalog.Health{"starting", "healthy", "healthy", "healthy", "healthy", "failing", "failing", "healthy"})
 }
 
+func TestTimedOutMarkOnlyFallsUntilAPass(t *testing.T) {
+	results := map[rune]error{'p': nil, 't': errNoAnswer, 'e': errors.New("503")}
+	// In the marks, T is a failing instance that has timed out, and F any other failing one.
+	for history, want := range map[string]string{"pttetet": "..TFFFF", "petttptt": "..FFF..T", "ptett": "..FFF", "pepttp": "....T."} {
+		state, marks := checkState{}, ""
+		for _, result := range history {
+			switch state = state.after(results[result]); {
+			case state.isTimedOut:
+				marks += "T"
+			case state.health == catalog.Failing:
+				marks += "F"
+			default:
+				marks += "."
+			}
+		}
+		equal(t, marks, want)
+	}
+}
+
+func TestOwnCheckSendsItsHostAsTheServerName(t *testing.T) {
+	names := make(chan string, 1)
+	server := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { names <- r.TLS.ServerName }))
+	defer server.Close()
+	for host, want := range map[string]string{
+		"cart.example": "cart.example", "cart.example.:8443": "cart.example", "": "localhost",
+		"10.0.0.7": "localhost", "10.0.0.7:8443": "localhost", "[::1]": "localhost", "[::1]:8443": "localhost", "::1": "localhost",
+	} {
+		own := serverCheck{scheme: "https", path: "/", host: host, listener: server.Listener.Addr()}
+		check(t, own.run(testContext(t)))
+		equal(t, <-names, want)
+	}
+}
+
 func TestOwnCheckPassesOnlyWithStatus2xx(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/empty", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
