@@ -48,7 +48,7 @@ type Options struct {
 	TokenFile string
 	// AllowStale lets followed values and services begin with what an unsynced node has, such as stored values and
 	// local instances, instead of waiting for its sync. Their Age is follow.Never until then. An unsynced node never
-	// replaces a complete copy.
+	// replaces a complete copy. Pick waits for the sync only if the node has no instance to offer.
 	AllowStale bool
 	// ShutdownTimeout is how long ListenAndServe and ServeListener let open requests finish. The default is 25 seconds.
 	ShutdownTimeout time.Duration
@@ -57,7 +57,7 @@ type Options struct {
 	// The node makes the requests. If it cannot, the client makes them, and logs that once.
 	HealthPath string
 	// HealthHost is the Host header of those requests, such as "cart.example.com". By default the node sends the address
-	// and port that it checks, and the client sends "localhost".
+	// and port that it checks, and the client sends "localhost". A name is also sent as the TLS server name.
 	HealthHost string
 	// HealthTimeout limits each of them. It is from 100 milliseconds to a minute, and the default is 5 seconds.
 	HealthTimeout time.Duration
@@ -70,6 +70,7 @@ type Options struct {
 //   - the name of a node that this user runs on this machine,
 //   - "", for $GOFER_NODE or else the only such node.
 //
+// An address that can never work gives ErrInvalidArgument, also with Options.Reconnect.
 // The options may be nil. The context limits only the dialling, which takes at most 30 seconds.
 func Dial(ctx context.Context, target string, options *Options) (*Client, error) {
 	var o Options
@@ -102,10 +103,47 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 	if target == "" {
 		target = os.Getenv("GOFER_NODE")
 	}
-	if o.Reconnect {
-		return dialReconnecting(ctx, target, o)
+	parsed, err := parseTarget(target)
+	if err != nil {
+		return nil, err
 	}
-	return dialOnce(ctx, target, o)
+	if o.Reconnect {
+		return dialReconnecting(ctx, parsed, o)
+	}
+	return dialOnce(ctx, parsed, o)
+}
+
+type targetKind int
+
+const (
+	targetName targetKind = iota // of a local node, or empty for the only one
+	targetPath
+	targetTCP
+)
+
+type dialTarget struct {
+	kind targetKind
+	text string
+}
+
+func parseTarget(text string) (dialTarget, error) {
+	if strings.Contains(text, "/") {
+		return dialTarget{targetPath, text}, nil
+	}
+	host, port, notAddress := net.SplitHostPort(text)
+	if notAddress != nil {
+		return dialTarget{targetName, text}, nil
+	}
+	standard, form := readIPv4(host)
+	if form == ipv4Ambiguous {
+		return dialTarget{}, failure(ErrInvalidArgument, "the address %q is ambiguous: a leading zero can mean an octal number; remove the leading zeros", host)
+	}
+	if number, err := net.LookupPort("tcp", port); err != nil || number == 0 || strings.ContainsAny(host, pemSpaces+"\r\n") {
+		invalid := failure(ErrInvalidArgument, "%q is not HOST:PORT with a port from 1 to 65535", text)
+		invalid.wrapped = ErrNoNode // Programs for release 0.7 and earlier expect this.
+		return dialTarget{}, invalid
+	}
+	return dialTarget{targetTCP, net.JoinHostPort(standard, port)}, nil
 }
 
 func (o *Options) setDefaults() {
@@ -129,21 +167,18 @@ func (o *Options) setDefaults() {
 	}
 }
 
-func dialOnce(ctx context.Context, target string, o Options) (*Client, error) {
+func dialOnce(ctx context.Context, target dialTarget, o Options) (*Client, error) {
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	var c *Client
 	var err error
-	if strings.Contains(target, "/") {
-		c, err = connect(limited, "unix", target, o)
-	} else if host, port, notAddress := net.SplitHostPort(target); notAddress == nil {
-		standard, form := readIPv4(host)
-		if form == ipv4Ambiguous {
-			return nil, failure(ErrInvalidArgument, "the address %q is ambiguous: a leading zero can mean an octal number; remove the leading zeros", host)
-		}
-		c, err = connect(limited, "tcp", net.JoinHostPort(standard, port), o)
-	} else {
-		c, err = findNode(limited, socketFolders(), target, o)
+	switch target.kind {
+	case targetPath:
+		c, err = connect(limited, "unix", target.text, o)
+	case targetTCP:
+		c, err = connect(limited, "tcp", target.text, o)
+	case targetName:
+		c, err = findNode(limited, socketFolders(), target.text, o)
 	}
 	if err != nil && ctx.Err() != nil {
 		return nil, ctx.Err()

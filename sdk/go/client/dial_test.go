@@ -1,12 +1,16 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
 )
 
 const (
@@ -111,6 +115,30 @@ func TestFindByName(t *testing.T) {
 	fails(t, errorOf(find("x.web")), ErrNoNode)
 	fails(t, errorOf(Dial(ctx, p.path("absent.sock"), nil)), ErrNoNode)
 	fails(t, errorOf(Dial(ctx, node.gossip, nil)), ErrNoNode)
+}
+
+func TestImpossibleAddressFailsDial(t *testing.T) {
+	for _, target := range []string{"127.0.0.1:70810", "127.0.0.1:", "127.0.0.1:0", "127.0.0.010:7081", "127.0.0.1:7081\r", " 127.0.0.1:7081"} {
+		for _, reconnects := range []bool{false, true} {
+			c, err := Dial(testContext(t), target, &Options{Reconnect: reconnects})
+			fails(t, err, ErrInvalidArgument)
+			c.Close()
+		}
+	}
+	fails(t, errorOf(Dial(testContext(t), "127.0.0.1:70810", nil)), ErrNoNode) // as in release 0.7
+}
+
+func TestPickBesideAnUnsyncedNode(t *testing.T) {
+	ctx, strict, node := oneNode(t, "--minimum-members", "2")
+	c := dial(t, node.socket, &Options{AllowStale: true, SettleTime: -1})
+	check(t, errorOf(c.Announce(ctx, catalog.Definition{Service: "cart", Port: 80})))
+	instance, err := c.Pick(ctx, "cart")
+	equal(t, []any{instance.Port, err}, []any{80, nil})
+	for service, c := range map[string]*Client{"cart": strict, "absent": c} {
+		brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+		fails(t, errorOf(c.Pick(brief, service)), ErrNotSynced)
+		cancel()
+	}
 }
 
 func TestFindsTheServiceSocket(t *testing.T) {

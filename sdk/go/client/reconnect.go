@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -111,7 +110,7 @@ func isOutage(err error) bool {
 	return errors.Is(err, ErrDisconnected) || errors.Is(err, ErrClosed) || errors.Is(err, ErrNotSynced)
 }
 
-func dialReconnecting(ctx context.Context, target string, o Options) (*Client, error) {
+func dialReconnecting(ctx context.Context, target dialTarget, o Options) (*Client, error) {
 	c := newClient(nil, o)
 	c.redial = &redialer{replaced: make(chan struct{})}
 	wait, cancel := c.limitWait(ctx)
@@ -128,15 +127,15 @@ func dialReconnecting(ctx context.Context, target string, o Options) (*Client, e
 	return c, nil
 }
 
-func (c *Client) redialLoop(target string, conn *Client, err error) {
+func (c *Client) redialLoop(target dialTarget, conn *Client, err error) {
 	life, stop := c.lifetime(context.Background())
 	defer stop()
 	var pauses backoff
 	for wasRefused, wasLogged := false, false; ; {
 		if err == nil {
 			// Another node of this machine must not take its place while it restarts.
-			if target == "" && !strings.ContainsAny(conn.node, "/:") {
-				target = conn.node
+			if target.text == "" {
+				target.text = conn.node
 			}
 			began := time.Now()
 			select {

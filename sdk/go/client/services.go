@@ -61,13 +61,13 @@ func (c *Client) FollowService(ctx context.Context, service string) (*follow.Ser
 }
 
 // readService uses a watch, because a listing does not say whether it is complete.
-func (c *Client) readService(ctx context.Context, service string) (*follow.Service, error) {
+func (c *Client) readService(ctx context.Context, service string, allowsStale bool) (*follow.Service, error) {
 	if err := c.checkCall(ctx); err != nil {
 		return nil, err
 	}
 	wait, cancel := c.limitWait(ctx)
 	defer cancel()
-	s, t, fill := c.newService(wait, service, false)
+	s, t, fill := c.newService(wait, service, allowsStale)
 	defer t.stop()
 	go t.run(fill)
 	select {
@@ -87,7 +87,7 @@ func (c *Client) readService(ctx context.Context, service string) (*follow.Servi
 // Instances returns the instances of a service, or of all for "", whatever their health. They are sorted by service,
 // member and ID, and both of their weights are the present one. It waits until the node is synced.
 func (c *Client) Instances(ctx context.Context, service string) ([]catalog.Instance, error) {
-	s, err := c.readService(ctx, service)
+	s, err := c.readService(ctx, service, false)
 	if err != nil {
 		return nil, err
 	}
@@ -95,6 +95,7 @@ func (c *Client) Instances(ctx context.Context, service string) ([]catalog.Insta
 }
 
 // Pick returns an offered instance, chosen at random by weight, from the node's zone if that has one, or ErrNotFound.
+// It waits until the node is synced, unless Options.AllowStale is set and the node already has such an instance.
 // It fetches the whole list, so use FollowService to pick often.
 func (c *Client) Pick(ctx context.Context, service string) (catalog.Instance, error) {
 	return c.PickWith(ctx, service, catalog.PickOptions{})
@@ -105,8 +106,21 @@ func (c *Client) PickWith(ctx context.Context, service string, options catalog.P
 	if service == "" {
 		return catalog.Instance{}, errNoServiceName
 	}
-	s, err := c.readService(ctx, service)
+	if err := c.checkCall(ctx); err != nil {
+		return catalog.Instance{}, err
+	}
+	wait, cancel := c.limitWait(ctx)
+	defer cancel()
+	s, err := c.readService(wait, service, c.options.AllowStale)
 	if err != nil {
+		return catalog.Instance{}, err
+	}
+	isSynced := s.Age() != follow.Never
+	if instance, err := s.PickWith(options); err == nil || isSynced {
+		return instance, err
+	}
+	// The node is not synced, so it may yet learn of an instance.
+	if s, err = c.readService(wait, service, false); err != nil {
 		return catalog.Instance{}, err
 	}
 	return s.PickWith(options)
