@@ -12,6 +12,8 @@ from recipes import recipes_of
 from support import ROOT, Case, Process, wait_until
 
 PORT = 8081
+OPENSSL_FILE = "usr/lib/ssl/openssl.cnf"  # where Debian's OpenSSL looks
+POLICY = "openssl_conf = init\n[init]\nssl_conf = ssl\n[ssl]\nsystem_default = policy\n[policy]\n"
 
 
 class GoProgramCase(Case):
@@ -25,6 +27,7 @@ class GoProgramCase(Case):
         super().setUp()
         self.root = self.place.folder / "root"
         self.root.mkdir()
+        self.place.environment.pop("OPENSSL_CONF", None)
 
     def build(self, recipe: str) -> None:
         """Leaves the program as the only file in the root folder."""
@@ -60,13 +63,46 @@ class OneFileTests(GoProgramCase):
 
         # Without a resolv.conf, the resolver asks its own host.
         join(2, f"seed.test:{PORT}")
-        (self.root / "etc").mkdir()
-        (self.root / "etc/resolv.conf").write_text(f"nameserver {self.network.address(2)}\n")
+        self.write_in_root("etc/resolv.conf", f"nameserver {self.network.address(2)}\n")
         join(3, "_gossip._tcp.words.test")
 
     def test_a_static_program(self) -> None:
         self.build("static")
         self.assert_joins_with_tls_and_dns()
+
+    def plant_shared_objects(self, *paths: str) -> None:
+        """Opening a named pipe blocks, so a program that tries to load one of these never joins."""
+        for path in paths:
+            (self.root / path).parent.mkdir(parents=True, exist_ok=True)
+            os.mkfifo(self.root / path)
+
+    def write_in_root(self, path: str, text: str) -> None:
+        (self.root / path).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / path).write_text(text)
+
+    def test_a_static_program_loads_no_name_service_module(self) -> None:
+        self.build("static")
+        self.plant_shared_objects("lib/libnss_other.so.2", "lib64/libnss_other.so.2")
+        self.write_in_root("etc/nsswitch.conf", "hosts: files other dns\n")
+        self.assert_joins_with_tls_and_dns()
+
+    def test_a_static_program_loads_no_openssl_module(self) -> None:
+        self.build("static")
+        self.plant_shared_objects("provider.so")
+        providers = "[init]\nproviders = providers\n[providers]\nother = other\n[other]\nmodule = /provider.so\nactivate = 1\n"
+        self.write_in_root(OPENSSL_FILE, POLICY + "SettingOfALaterRelease = 1\n" + providers)
+        self.assert_joins_with_tls_and_dns()
+
+    def test_a_static_program_follows_the_tls_policy_of_its_host(self) -> None:
+        self.build("static")
+        self.place.environment["CLUSTER_KEY"] = os.urandom(32).hex()
+        for path in ("etc/pki/tls/openssl.cnf", OPENSSL_FILE, "named.cnf"):
+            with self.subTest(path):
+                if path == "named.cnf":
+                    self.place.environment["OPENSSL_CONF"] = "/named.cnf"
+                self.write_in_root(path, POLICY + "Ciphersuites = TLS_AES_256_GCM_SHA384\n")
+                self.start(1).expect("OpenSSL policy allows neither")
+                (self.root / path).unlink()
 
     def test_a_program_for_arm64(self) -> None:
         self.build("arm64")

@@ -125,7 +125,13 @@ static void shut_for_cleanup(void)
  * only the first user of OpenSSL can turn it off. */
 static void start_openssl(void)
 {
-    bool is_usable = OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1;
+    uint64_t options = OPENSSL_INIT_NO_ATEXIT;
+#ifdef GB_STATIC_PROGRAM
+    /* The host's openssl.cnf may name modules. They would bring a second libc into the process,
+     * which crashes unless it is the same release. system_policy.c reads that file instead. */
+    options |= OPENSSL_INIT_NO_LOAD_CONFIG;
+#endif
+    bool is_usable = OPENSSL_init_crypto(options, NULL) == 1;
 #if OPENSSL_VERSION_MAJOR < 4
     is_usable = is_usable && OPENSSL_atexit(shut_for_cleanup) == 1;
 #endif

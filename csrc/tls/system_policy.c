@@ -14,13 +14,10 @@
 
 #include "platform/err_info.h"
 
-static const char *find_policy_file(void)
+static const char *find_foreign_file(void)
 {
     static const char *const paths[] = {"/etc/pki/tls/openssl.cnf", "/etc/ssl/openssl.cnf"};
-    char *own = CONF_get1_default_config_file();
-    bool has_own = getenv("OPENSSL_CONF") != NULL || (own != NULL && access(own, F_OK) == 0);
-    OPENSSL_free(own);
-    for (size_t i = 0; !has_own && i < sizeof paths / sizeof *paths; i++) {
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         if (access(paths[i], R_OK) == 0) {
             return paths[i];
         }
@@ -49,7 +46,7 @@ static bool allow_known_algorithms(SSL_CONF_CTX *target, const char *setting, co
     return known[0] != '\0' && SSL_CONF_cmd(target, setting, known + 1) > 0;
 }
 
-/* Returns the first setting that cannot be applied, or NULL. */
+/* Applies all settings that it can. Returns the first one that it cannot, or NULL. */
 static const char *apply_policy_file(SSL_CONF_CTX *target, const CONF *file)
 {
     static const char *const route[] = {"openssl_conf", "ssl_conf", "system_default"};
@@ -60,6 +57,7 @@ static const char *apply_policy_file(SSL_CONF_CTX *target, const CONF *file)
             return NULL;
         }
     }
+    const char *refused = NULL;
     STACK_OF(CONF_VALUE) *settings = NCONF_get_section(file, section);
     for (int i = 0; i < sk_CONF_VALUE_num(settings); i++) {
         const CONF_VALUE *setting = sk_CONF_VALUE_value(settings, i);
@@ -67,20 +65,20 @@ static const char *apply_policy_file(SSL_CONF_CTX *target, const CONF *file)
         const char *name = dot != NULL ? dot + 1 : setting->name;
         bool is_list =
             strcasecmp(name, "Groups") == 0 || strcasecmp(name, "SignatureAlgorithms") == 0;
-        if (SSL_CONF_cmd(target, name, setting->value) <= 0 &&
-            !(is_list && allow_known_algorithms(target, name, setting->value))) {
-            return setting->name;
+        bool is_applied = SSL_CONF_cmd(target, name, setting->value) > 0 ||
+                          (is_list && allow_known_algorithms(target, name, setting->value));
+        if (!is_applied && refused == NULL) {
+            refused = setting->name;
         }
     }
-    return SSL_CONF_CTX_finish(target) == 1 ? NULL : section;
+    if (SSL_CONF_CTX_finish(target) != 1 && refused == NULL) {
+        refused = section;
+    }
+    return refused;
 }
 
-gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info)
+static gb_err load_policy_file(SSL_CTX *context, const char *path, gb_err_info *info)
 {
-    const char *path = find_policy_file();
-    if (path == NULL) {
-        return GB_OK;
-    }
     CONF *file = NCONF_new(NULL);
     SSL_CONF_CTX *target = SSL_CONF_CTX_new();
     const char *refused = "the text";
@@ -101,6 +99,21 @@ gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info)
     NCONF_free(file);
     ERR_clear_error();
     return err;
+}
+
+gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info)
+{
+    char *own = CONF_get1_default_config_file();
+    bool has_own = getenv("OPENSSL_CONF") != NULL || (own != NULL && access(own, F_OK) == 0);
+#ifdef GB_STATIC_PROGRAM
+    /* OpenSSL has not read its own file (gate.c). It would skip what it cannot apply, too. */
+    if (has_own && own != NULL) {
+        (void)load_policy_file(context, own, NULL);
+    }
+#endif
+    OPENSSL_free(own);
+    const char *foreign = has_own ? NULL : find_foreign_file();
+    return foreign != NULL ? load_policy_file(context, foreign, info) : GB_OK;
 }
 
 #endif

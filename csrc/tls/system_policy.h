@@ -9,7 +9,8 @@
 #include "tls/credentials.h"
 
 /* Applies `system_default` of the system's openssl.cnf to a new context. Does nothing if OpenSSL
- * has a file of its own, or OPENSSL_CONF is set. Errors: GB_ETLS. */
+ * has a file of its own, or OPENSSL_CONF is set. With GB_STATIC_PROGRAM, OpenSSL reads no file, so
+ * this function applies that one too. Errors: GB_ETLS. */
 gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info);
 
 #endif
