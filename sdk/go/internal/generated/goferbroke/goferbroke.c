@@ -97230,10 +97230,11 @@ struct gb_credentials {
 
 
 
+
 gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info);
 
 #endif
-#line 16 "csrc/tls/system_policy.h"
+#line 17 "csrc/tls/system_policy.h"
 
 #line 21 "csrc/tls/credentials.c"
 #line 1 "csrc/tls/verify.h"
@@ -98313,7 +98314,13 @@ static void shut_for_cleanup__gate(void)
 
 static void start_openssl__gate(void)
 {
-    bool is_usable = OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1;
+    uint64_t options = OPENSSL_INIT_NO_ATEXIT;
+#ifdef GB_STATIC_PROGRAM
+
+
+    options |= OPENSSL_INIT_NO_LOAD_CONFIG;
+#endif
+    bool is_usable = OPENSSL_init_crypto(options, NULL) == 1;
 #if OPENSSL_VERSION_MAJOR < 4
     is_usable = is_usable && OPENSSL_atexit(shut_for_cleanup__gate) == 1;
 #endif
@@ -103053,10 +103060,11 @@ struct gb_credentials {
 
 
 
+
 gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info);
 
 #endif
-#line 16 "csrc/tls/system_policy.h"
+#line 17 "csrc/tls/system_policy.h"
 
 #line 6 "csrc/tls/system_policy.c"
 
@@ -103070,13 +103078,10 @@ gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info);
 
 
 
-static const char *find_policy_file__system_policy(void)
+static const char *find_foreign_file__system_policy(void)
 {
     static const char *const paths[] = {"/etc/pki/tls/openssl.cnf", "/etc/ssl/openssl.cnf"};
-    char *own = CONF_get1_default_config_file();
-    bool has_own = getenv("OPENSSL_CONF") != NULL || (own != NULL && access(own, F_OK) == 0);
-    OPENSSL_free(own);
-    for (size_t i = 0; !has_own && i < sizeof paths / sizeof *paths; i++) {
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         if (access(paths[i], R_OK) == 0) {
             return paths[i];
         }
@@ -103116,6 +103121,7 @@ static const char *apply_policy_file__system_policy(SSL_CONF_CTX *target, const 
             return NULL;
         }
     }
+    const char *refused = NULL;
     STACK_OF(CONF_VALUE) *settings = NCONF_get_section(file, section);
     for (int i = 0; i < sk_CONF_VALUE_num(settings); i++) {
         const CONF_VALUE *setting = sk_CONF_VALUE_value(settings, i);
@@ -103123,20 +103129,20 @@ static const char *apply_policy_file__system_policy(SSL_CONF_CTX *target, const 
         const char *name = dot != NULL ? dot + 1 : setting->name;
         bool is_list =
             strcasecmp(name, "Groups") == 0 || strcasecmp(name, "SignatureAlgorithms") == 0;
-        if (SSL_CONF_cmd(target, name, setting->value) <= 0 &&
-            !(is_list && allow_known_algorithms__system_policy(target, name, setting->value))) {
-            return setting->name;
+        bool is_applied = SSL_CONF_cmd(target, name, setting->value) > 0 ||
+                          (is_list && allow_known_algorithms__system_policy(target, name, setting->value));
+        if (!is_applied && refused == NULL) {
+            refused = setting->name;
         }
     }
-    return SSL_CONF_CTX_finish(target) == 1 ? NULL : section;
+    if (SSL_CONF_CTX_finish(target) != 1 && refused == NULL) {
+        refused = section;
+    }
+    return refused;
 }
 
-gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info)
+static gb_err load_policy_file__system_policy(SSL_CTX *context, const char *path, gb_err_info *info)
 {
-    const char *path = find_policy_file__system_policy();
-    if (path == NULL) {
-        return GB_OK;
-    }
     CONF *file = NCONF_new(NULL);
     SSL_CONF_CTX *target = SSL_CONF_CTX_new();
     const char *refused = "the text";
@@ -103159,8 +103165,24 @@ gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info)
     return err;
 }
 
+gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info)
+{
+    char *own = CONF_get1_default_config_file();
+    bool has_own = getenv("OPENSSL_CONF") != NULL || (own != NULL && access(own, F_OK) == 0);
+#ifdef GB_STATIC_PROGRAM
+
+    if (has_own && own != NULL) {
+        (void)load_policy_file__system_policy(context, own, NULL);
+    }
 #endif
-#line 107 "csrc/tls/system_policy.c"
+#line 114 "csrc/tls/system_policy.c"
+    OPENSSL_free(own);
+    const char *foreign = has_own ? NULL : find_foreign_file__system_policy();
+    return foreign != NULL ? load_policy_file__system_policy(context, foreign, info) : GB_OK;
+}
+
+#endif
+#line 120 "csrc/tls/system_policy.c"
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/tls/text.c"

@@ -7,6 +7,7 @@
 package part3
 
 // #cgo CFLAGS: -std=gnu11 -fvisibility=hidden -g0
+// #cgo goferbroke_static CFLAGS: -DGB_STATIC_PROGRAM
 // #cgo darwin,arm64 CFLAGS: -I/opt/homebrew/opt/openssl@3/include -I/opt/homebrew/include
 // #cgo darwin,amd64 CFLAGS: -I/usr/local/opt/openssl@3/include -I/usr/local/include
 import "C"
