@@ -1100,7 +1100,8 @@ void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
 
 
 
-gb_err gb_bridge_write(gb_node *node, gb_delta *change);
+
+gb_err gb_bridge_write(gb_node *node, gb_delta *change, bool is_ordered);
 
 
 uint32_t gb_bridge_alive_count(gb_node *node);
@@ -5394,7 +5395,7 @@ gb_err gb_command_post(gb_node *node, gb_command *command);
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
 
 
-gb_err gb_node_put_change(gb_node *node, const gb_delta *change);
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change, uint32_t flags);
 
 #endif
 #line 1 "csrc/node/turn.h"
@@ -75741,9 +75742,9 @@ static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *del
     return err;
 }
 
-gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change, uint32_t flags)
 {
-    return own_put__commands(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, 0, NULL);
+    return own_put__commands(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, flags, NULL);
 }
 
 static gb_err wake_loop__commands(gb_node *node, gb_err err)
@@ -76276,7 +76277,7 @@ static uint64_t stored_version__hook(gb_node *node, const gb_delta *change)
     return version;
 }
 
-gb_err gb_bridge_write(gb_node *node, gb_delta *change)
+gb_err gb_bridge_write(gb_node *node, gb_delta *change, bool is_ordered)
 {
     GB_ASSERT_ON_LOOP(node->loop);
     gb_time_us now = gb_now();
@@ -76284,7 +76285,7 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change)
         return GB_EAGAIN;
     }
 
-    gb_err err = gb_node_put_change(node, change);
+    gb_err err = gb_node_put_change(node, change, is_ordered ? GB_SET_ORDERED : 0);
     if (err != GB_OK) {
         return err;
     }
