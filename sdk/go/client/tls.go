@@ -35,8 +35,8 @@ type TLSFiles struct {
 // identity, and not against the host that was dialled. Errors match ErrTLS.
 //
 // Each connection reads the files again, so a renewal needs no restart. While the CA file is unusable, or the
-// certificate and its key are, their last good content is used. Certificates has only the first pair, and
-// GetClientCertificate takes precedence over it.
+// certificate and its key are, their last good content is used. The renewal is in GetClientCertificate, so clear
+// that if you give a clone of the configuration other Certificates.
 func LoadTLS(files TLSFiles) (*tls.Config, error) {
 	if files.Logger == nil {
 		files.Logger = log.Default()
@@ -76,13 +76,19 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		config.Certificates = []tls.Certificate{pairs.good}
+		loaded := pairs.good
+		config.Certificates = []tls.Certificate{loaded}
 		config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			pair := pairs.current()
-			if request.SupportsCertificate(&pair) != nil {
-				return new(tls.Certificate), nil // Go sends none in that case, and a token may still admit the client.
+			// The program may have replaced Certificates, which Go ignores beside this function.
+			for _, pair := range config.Certificates {
+				if len(pair.Certificate) > 0 && bytes.Equal(pair.Certificate[0], loaded.Certificate[0]) {
+					pair = pairs.current()
+				}
+				if request.SupportsCertificate(&pair) == nil {
+					return &pair, nil
+				}
 			}
-			return &pair, nil
+			return new(tls.Certificate), nil // Go sends none in that case, and a token may still admit the client.
 		}
 	}
 	return config, nil

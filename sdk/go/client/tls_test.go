@@ -99,6 +99,13 @@ func TestEachConnectionUsesTheLastGoodFiles(t *testing.T) {
 	check(t, os.Remove(p.path("ca.crt")))
 	check(t, os.Remove(p.path("app.key")))
 	expect("new", 4)
+
+	own, err := tls.LoadX509KeyPair(p.path("old/app.crt"), p.path("old/app.key"))
+	check(t, err)
+	config, err = LoadTLS(TLSFiles{CA: p.path("old/ca.crt"), Cert: p.path("new/app.crt"), Key: p.path("new/app.key")})
+	check(t, err)
+	config.Certificates = []tls.Certificate{own}
+	expect("old", 4)
 }
 
 func TestNamedPipeIsReadOnlyOnce(t *testing.T) {
