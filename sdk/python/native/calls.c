@@ -91,7 +91,7 @@ static PyObject *send_parsed(handle *self, PyObject *args, call_sender *sender)
     if (!PyArg_ParseTuple(args, "bIKO&O&O&O&O!O!O&O&I", &call.kind, &call.flags, &timeout_us,
                           text_slice, &call.topic, bytes_slice, &call.payload, bytes_slice,
                           &call.context, text_slice, &call.to, &PyTuple_Type, &names, &PyTuple_Type,
-                          &tags, text_slice, &call.group, text_slice, &call.key, &call.needed)) {
+                          &tags, bytes_slice, &call.group, bytes_slice, &call.key, &call.needed)) {
         return NULL;
     }
     gb_slice *name_slices = text_slices(names);

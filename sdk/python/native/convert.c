@@ -62,6 +62,12 @@ PyObject *to_bytes(gb_slice slice)
     return PyBytes_FromStringAndSize((const char *)slice.base, (Py_ssize_t)slice.len);
 }
 
+/* A group or key may hold any bytes. name_bytes in _shared.py is the inverse. */
+static PyObject *to_name(gb_slice slice)
+{
+    return PyUnicode_DecodeUTF8((const char *)slice.base, (Py_ssize_t)slice.len, "surrogateescape");
+}
+
 PyObject *to_record(const gb_record *record)
 {
     if (record == NULL) {
@@ -69,7 +75,7 @@ PyObject *to_record(const gb_record *record)
     }
     gb_delta delta;
     gb_record_view(record, &delta);
-    return Py_BuildValue("NNiN", to_text(delta.group), to_text(delta.key), (int)delta.type,
+    return Py_BuildValue("NNiN", to_name(delta.group), to_name(delta.key), (int)delta.type,
                          to_bytes(delta.value));
 }
 

@@ -18,7 +18,7 @@ static PyObject *watch_bit(PyObject *module, PyObject *name)
 {
     (void)module;
     gb_slice group;
-    if (!text_slice(name, &group)) {
+    if (!bytes_slice(name, &group)) {
         return NULL;
     }
     return PyLong_FromUnsignedLongLong(gb_watch_bit(GB_LANE_USER, group));

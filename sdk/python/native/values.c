@@ -10,7 +10,7 @@ static PyObject *handle_set(handle *self, PyObject *args)
     unsigned char type = 0;
     unsigned long long ttl_ms = 0;
     int is_ordered = 0;
-    if (!PyArg_ParseTuple(args, "O&O&bO&Kp", text_slice, &group, text_slice, &key, &type,
+    if (!PyArg_ParseTuple(args, "O&O&bO&Kp", bytes_slice, &group, bytes_slice, &key, &type,
                           bytes_slice, &value, &ttl_ms, &is_ordered) ||
         !is_usable(self)) {
         return NULL;
@@ -25,7 +25,8 @@ static PyObject *handle_delete(handle *self, PyObject *args)
 {
     gb_slice group;
     gb_slice key;
-    if (!PyArg_ParseTuple(args, "O&O&", text_slice, &group, text_slice, &key) || !is_usable(self)) {
+    if (!PyArg_ParseTuple(args, "O&O&", bytes_slice, &group, bytes_slice, &key) ||
+        !is_usable(self)) {
         return NULL;
     }
     gb_err err = gb_node_delete(self->node, GB_LANE_USER, group, key);
@@ -38,7 +39,7 @@ static PyObject *handle_get(handle *self, PyObject *args)
     gb_slice member;
     gb_slice group;
     gb_slice key;
-    if (!PyArg_ParseTuple(args, "O&O&O&", text_slice, &member, text_slice, &group, text_slice,
+    if (!PyArg_ParseTuple(args, "O&O&O&", text_slice, &member, bytes_slice, &group, bytes_slice,
                           &key) ||
         !is_usable(self)) {
         return NULL;
@@ -80,7 +81,7 @@ static PyObject *handle_records(handle *self, PyObject *args)
         return NULL;
     }
     list.has_group = group != Py_None;
-    if ((list.has_group && !text_slice(group, &list.group)) || !is_usable(self)) {
+    if ((list.has_group && !bytes_slice(group, &list.group)) || !is_usable(self)) {
         return NULL;
     }
     int was_enabled = PyGC_Disable();

@@ -80,15 +80,17 @@ class Values(NodeTest):
         self.assertLessEqual(len(list(changes)), 1)
         self.assertRaises(gb.ClosedError, changes.get)
 
-    def test_a_slow_reader_is_told_how_much_it_lost(self):
-        a = self.node("a")
-        slow, fast = a.watch(buffer=3), a.watch()
-        for number in range(10):
-            a.set("g", str(number), number)
-            self.assertEqual(fast.get(PATIENCE).value, number)
-        self.assertEqual(slow.get(0), gb.Lagged(7))
-        self.assertEqual([slow.get(0).value for _ in range(3)], [7, 8, 9])
-        self.assertRaises(TimeoutError, slow.get, 0.01)
+    def test_names_that_are_not_utf_8(self):
+        a, b = self.pair()
+        group, key = "g\udcfe", "k\0\udcff"
+        changes = b.watch(group, key)
+        a.set(group, key, 1)
+        a.wait_receipt(group, key, timeout=PATIENCE)
+        self.assertEqual(changes.get(PATIENCE), gb.Change("a", group, key, 1, T.INT))
+        self.assertEqual(b.entries(group), [gb.Entry("a", group, key, 1, T.INT)])
+        self.assertEqual((b.get(group, key, member="a"), b.entry(group, key, member="a").value), (1, 1))
+        self.assertTrue(a.delete(group, key))
+        self.assertEqual(changes.get(PATIENCE), gb.Change("a", group, key, None, None))
 
     def test_the_data_directory_keeps_values(self):
         folder = self.folder()

@@ -148,21 +148,21 @@ class BaseNode:
         sees this value has also seen this node's earlier writes, or newer values of their keys.
         """
         kind, data = encode(value, type)
-        self._handle.set(group, key, kind, data, ttl_ms(ttl), ordered)
+        self._handle.set(name_bytes(group), name_bytes(key), kind, data, ttl_ms(ttl), ordered)
 
     def delete(self, group: str, key: str) -> bool:
         """Deletes one of this node's values, and returns whether it existed."""
-        return self._handle.delete(group, key)
+        return self._handle.delete(name_bytes(group), name_bytes(key))
 
     def get(self, group: str, key: str, *, member: str | None = None) -> Value | None:
         """Returns the newest known value of `member` (default: this node), or None if the key or the member is unknown."""
-        found = self._handle.get(self.name if member is None else member, group, key)
+        found = self._handle.get(self.name if member is None else member, name_bytes(group), name_bytes(key))
         return None if isinstance(found, int) else decode(*found)
 
     def entry(self, group: str, key: str, *, member: str | None = None) -> Entry:
         """As get(), but with the value's type. Raises NotFoundError or its subclass UnknownMemberError."""
         owner = self.name if member is None else member
-        found = self._handle.get(owner, group, key)
+        found = self._handle.get(owner, name_bytes(group), name_bytes(key))
         if isinstance(found, int):
             raise error_for(found, about=f"{group}/{key} of {owner!r}")
         return Entry(owner, group, key, decode(*found), ValueType(found[0]))
@@ -180,7 +180,7 @@ class BaseNode:
         return found
 
     def _entries_of(self, owner: str, group: str | None) -> list[Entry]:
-        records = sorted(self._handle.records(owner, _LANE_USER, group))
+        records = sorted(self._handle.records(owner, _LANE_USER, None if group is None else name_bytes(group)))
         return [Entry(owner, its_group, key, decode(kind, data), ValueType(kind)) for its_group, key, kind, data in records]
 
     # Shared values
@@ -289,7 +289,8 @@ class BaseNode:
     def _member(self, name: str, generation: int, status: int, flags: int, host: str, port: int) -> Member:
         tags = {}
         with contextlib.suppress(UnknownMemberError):  # It has just been forgotten.
-            tags = {key: data.decode(errors="replace") for _, key, _, data in self._handle.records(name, _LANE_MEMBERSHIP, "tag")}
+            records = self._handle.records(name, _LANE_MEMBERSHIP, b"tag")
+            tags = {name_bytes(key).decode(errors="replace"): data.decode(errors="replace") for _, key, _, data in records}
         return Member(name, generation, Status(status), host, port, bool(flags & _MEMBER_IS_SELF), tags)
 
     def shard_table(self, count: int, replicas: int = 1, *, tags: Mapping[str, str] | None = None) -> ShardTable:
@@ -347,7 +348,7 @@ class BaseNode:
         def wants(change: Change) -> bool:
             return group in (None, change.group) and key in (None, change.key) and member in (None, change.member)
 
-        return self._stream(Kind.DELTA, Buffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(group))
+        return self._stream(Kind.DELTA, Buffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(name_bytes(group)))
 
     def watch_shared(self, group: str | None = None, key: str | None = None, *, buffer: int = 1024) -> SharedWatch:
         """Streams the current shared values, and then their changes, deletions and expiries; None matches everything.

@@ -11,6 +11,7 @@ from typing import Literal, TypeAlias
 from ._errors import EINCOMPLETE, EINVAL, EOVERLOADED, Error, IncompleteError, error_for
 from ._events import Kind, RawEvent
 from ._native import Handle
+from ._shared import name_bytes
 from ._types import Report
 from ._values import Payload, pairs_of, payload_bytes, ticks
 from ._waiting import Outcome
@@ -22,7 +23,7 @@ _NEEDS_MAJORITY = 0x08
 
 Needed: TypeAlias = Literal["majority"] | int | None
 
-_Arguments = tuple[int, int, int, str, bytes, bytes, str, tuple[str, ...], tuple[str, ...], str, str, int]
+_Arguments = tuple[int, int, int, str, bytes, bytes, str, tuple[str, ...], tuple[str, ...], bytes, bytes, int]
 
 
 def _timeout_us(timeout: float) -> int:
@@ -82,7 +83,8 @@ class Call:
         tags = tuple(text for pair in pairs_of("tags", self.tags) for text in pair)
         timeout_us = _timeout_us(self.timeout)
         payload, context = payload_bytes(self.payload), payload_bytes(self.context)
-        return self.kind, flags, timeout_us, self.topic, payload, context, self.to, names, tags, self.group, self.key, needed or 0
+        group, key = name_bytes(self.group), name_bytes(self.key)
+        return self.kind, flags, timeout_us, self.topic, payload, context, self.to, names, tags, group, key, needed or 0
 
 
 @dataclass
