@@ -15,6 +15,12 @@ class Following(NodeTest):
             node.set_shared("g", "k", stored)
             self.assertEqual(repr(node.follow("g", "k", default).value), repr(expected))
 
+    def test_a_name_that_no_service_can_have_is_refused(self):
+        node = self.node("a")
+        for name in ("cart.api", "-cart", "c" * 64):
+            self.assertRaisesRegex(gb.InvalidArgumentError, "service's name", node.follow_service, name)
+        self.assertEqual(node.follow_service("Cart_api-2").instances, [])
+
     def test_defaults_hold_until_the_node_is_synced(self):
         a = self.node("a", settings={"MinimumMembers": 2})
         a.set_shared("g", "k", 1)

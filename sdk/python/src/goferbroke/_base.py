@@ -16,7 +16,7 @@ from ._closing import Closer, Steps
 from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, NotSyncedError, UnknownMemberError, error_for
 from ._events import LAGGED_USER_EVENTS, LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log_event, summary_of
 from ._feeding import Feed
-from ._following import Contact, Followed, FollowedShared
+from ._following import Contact, Followed, FollowedShared, check_service
 from ._instances import Health, Instance, ServiceDefinition, default_id, definition_of
 from ._log import log
 from ._monitoring import Problem, Severity, Statistics
@@ -380,6 +380,8 @@ class BaseNode:
     @contextlib.contextmanager
     def _following(self, followed: Followed[Any], allow_stale: bool) -> Iterator[Outcome[None]]:
         """The block waits for the first complete state, and its timeout is only logged."""
+        if not isinstance(followed, FollowedShared):
+            check_service(followed._name)
         followed._allows_stale = allow_stale
         feed = Feed(self._handle, followed, self._contact_source())
         followed._unsubscribe, followed._check_blocking = feed.stop, self._check_blocking

@@ -6,6 +6,7 @@ import enum
 import math
 import os
 import random
+import re
 import time
 import weakref
 from collections.abc import Callable, Iterable
@@ -24,6 +25,7 @@ T = TypeVar("T")
 V = TypeVar("V", bound=Value)
 _LOST_SECONDS_MAX = 3600
 _LOST_COUNT_MAX = 1024
+_SERVICE = re.compile(r"\w([\w-]{0,61}\w)?", re.ASCII)
 
 
 def checked_name(what: str, name: str) -> str:
@@ -32,6 +34,12 @@ def checked_name(what: str, name: str) -> str:
     if not name:
         raise error_for(EINVAL, f"{what} is empty")
     return name
+
+
+def check_service(name: str) -> None:
+    """The node's rule for announcing. A client leaves it to its node."""
+    if not _SERVICE.fullmatch(name):
+        raise error_for(EINVAL, f"a service's name has up to 63 letters, digits, underscores and inner hyphens, unlike {name!r}")
 
 
 class _Changes(Source[T]):

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, ClassVar, NoReturn, TypeVar
 
 from . import client as _public
-from ._following import Candidate, Contact, Followed, FollowedShared, checked_name, sorted_instances
+from ._following import Candidate, Contact, Followed, FollowedShared, check_service, checked_name, sorted_instances
 from ._instances import Health, Instance, default_id
 from ._values import Value
 from ._waiting import Outcome
@@ -111,7 +111,7 @@ class _FakeSession:
 
     def follow(self, followed: Followed[Any]) -> Outcome[bool]:
         if not isinstance(followed, FollowedShared):
-            _node_rules.check_service(followed._name)
+            check_service(followed._name)
         with self._lock:
             self._followed.add(followed)
         self.wake()
@@ -207,7 +207,7 @@ class _FakeOperations(Operations):
     async def _candidates(self, service: str | None, *, synced: bool) -> Iterable[Candidate]:
         self._session()
         if service is not None:
-            _node_rules.check_service(checked_name("service", service))
+            check_service(checked_name("service", service))
         return self.node._session.candidates(service)
 
     async def _open(self, verb: str, *_: object, **__: object) -> NoReturn:

@@ -3,11 +3,11 @@
 
 import re
 
+from .._following import check_service
 from ._errors import failure
 from ._ipv4 import standard_host
 from ._messages import Json, bytes_of
 
-_SERVICE = re.compile(r"\w([\w-]{0,61}\w)?", re.ASCII)
 _HOST = re.compile(r"[\w.:-]{1,255}", re.ASCII)
 _CONTROL_CHARACTER = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029]")
 
@@ -25,11 +25,6 @@ def _check_printable(what: str, text: str) -> None:
 def _check_address(address: str) -> None:
     if not _HOST.fullmatch(address) or address.count(":") == 1 or standard_host(address) in (None, "0.0.0.0", "::"):
         raise failure("GB_EINVAL", f"expected an IP address or host name that others can dial, without a port, found {address!r}")
-
-
-def check_service(name: str) -> None:
-    if not _SERVICE.fullmatch(name):
-        raise failure("GB_EINVAL", f"a service's name has up to 63 letters, digits, underscores and inner hyphens, unlike {name!r}")
 
 
 def check_instance(instance_id: str, instance: Json) -> None:
