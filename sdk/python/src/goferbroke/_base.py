@@ -28,7 +28,7 @@ from ._shared import RawShared, SharedBuffer, SharedWatch, list_shared, name_byt
 from ._threads import interruptibly, start_handle
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, SharedEntry, Status, UserEvent
 from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ticks, ttl_ms
-from ._waiting import Buffer, Outcome, Stream
+from ._waiting import Buffer, ChangeBuffer, Outcome, Stream
 
 T = TypeVar("T")
 _LANE_MEMBERSHIP, _LANE_USER = 0, 3
@@ -339,16 +339,20 @@ class BaseNode:
         """
         return interruptibly(lambda: self._handle.metrics(bool(process)), "metrics")
 
-    # Streams. Each buffers at most `buffer` items and 64 MiB.
+    # Streams. Each buffers at most 64 MiB.
 
     def watch(self, group: str | None = None, key: str | None = None, *, member: str | None = None, buffer: int = 1024) -> Stream[Change]:
-        """Streams later changes of values; None matches everything. To miss nothing, watch first and then call entries()."""
+        """Streams later changes of values; None matches everything. To miss nothing, watch first and then call entries().
+
+        The reader gets every change in order while at most `buffer` wait. Beyond that it skips to the newest change of each key,
+        until it has caught up. It gets Lagged only if those exceed 64 MiB, or if the node's own queue has overflowed.
+        """
         _check_filters(group, key, member)
 
         def wants(change: Change) -> bool:
             return group in (None, change.group) and key in (None, change.key) and member in (None, change.member)
 
-        return self._stream(Kind.DELTA, Buffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(name_bytes(group)))
+        return self._stream(Kind.DELTA, ChangeBuffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(name_bytes(group)))
 
     def watch_shared(self, group: str | None = None, key: str | None = None, *, buffer: int = 1024) -> SharedWatch:
         """Streams the current shared values, and then their changes, deletions and expiries; None matches everything.

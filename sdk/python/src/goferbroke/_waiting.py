@@ -9,17 +9,19 @@ import os
 import queue
 import threading
 import time
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable
 from typing import Generic, Self, TypeVar
 
 from ._errors import ECLOSED, EINVAL, ETIMEDOUT, ClosedError, Error, RejectedError, error_for
 from ._runtime import wakeup_queue
-from ._types import Lagged
+from ._types import Change, Lagged
 from ._values import check_seconds
 
 T = TypeVar("T")
 _BUFFER_BYTES_MAX = 64 << 20
+# About what a waiting change takes besides its names and value. It bounds a backlog of deletions, which have no value.
+_CHANGE_BYTES = 512
 # Python runs signal handlers on the main thread. A signal does not wake that thread if it arrives just before a wait
 # begins, or on another thread.
 _SIGNAL_CHECK_SECONDS = 0.2
@@ -152,12 +154,21 @@ class Buffer(Source[T | Lagged]):
         if not isinstance(item, Lagged) and not self._wants(item):
             return
         with self._lock:
-            self._items.append((item, size))
-            self._bytes += size
-            while len(self._items) > self._capacity or self._bytes > _BUFFER_BYTES_MAX:
-                dropped = self._pop()
-                self._lag = Lagged((self._lag.count if self._lag else 0) + (dropped.count if isinstance(dropped, Lagged) else 1))
+            self._add(item, size)
         self._wake()
+
+    def _add(self, item: T | Lagged, size: int) -> None:
+        self._items.append((item, size))
+        self._bytes += size
+        while len(self._items) > self._capacity or self._bytes > _BUFFER_BYTES_MAX:
+            self._make_room()
+
+    def _make_room(self) -> None:
+        dropped = self._pop()
+        self._count_lost(dropped.count if isinstance(dropped, Lagged) else 1)
+
+    def _count_lost(self, count: int) -> None:
+        self._lag = Lagged((self._lag.count if self._lag else 0) + count)
 
     def _pop(self) -> T | Lagged:
         item, size = self._items.popleft()
@@ -170,6 +181,57 @@ class Buffer(Source[T | Lagged]):
             if lag is not None:
                 return (lag,)
             return (self._pop(),) if self._items else None
+
+
+class ChangeBuffer(Buffer[Change]):
+    """When it is full, it keeps the newest change of each key instead, until the reader has caught up.
+
+    Lagged makes a reader list the values, and during a long listing a plain Buffer would overflow again, for ever.
+    Unlike SharedBuffer it holds the values, because a read could be newer than the events that follow it.
+    """
+
+    def __init__(self, capacity: int, wants: Callable[[Change], bool]) -> None:
+        super().__init__(capacity, wants)
+        self._newest: OrderedDict[tuple[str, str, str], tuple[Change, int]] = OrderedDict()  # While it has any, _items is empty.
+        self._newest_bytes = 0
+
+    def _add(self, item: Change | Lagged, size: int) -> None:
+        if self._newest:
+            self._merge(item, size)
+        else:
+            super()._add(item, size)
+
+    def _make_room(self) -> None:
+        while self._items:
+            self._merge(*self._items.popleft())
+        self._bytes = 0
+
+    def _merge(self, item: Change | Lagged, size: int) -> None:
+        if isinstance(item, Lagged):
+            self._drop_newest(item.count)
+            return
+        place = item.member, item.group, item.key
+        size += _CHANGE_BYTES + sum(map(len, place))
+        # The key moves to the end, so that an ordered write cannot overtake the writes before it.
+        _, replaced_size = self._newest.pop(place, (None, 0))
+        self._newest[place] = item, size
+        self._newest_bytes += size - replaced_size
+        if self._newest_bytes > _BUFFER_BYTES_MAX:
+            self._drop_newest(0)
+
+    def _drop_newest(self, also_lost: int) -> None:
+        """The reader's listing covers these changes, and they could be older than a change that was lost."""
+        self._count_lost(len(self._newest) + also_lost)
+        self._newest.clear()
+        self._newest_bytes = 0
+
+    def _take(self) -> tuple[Change | Lagged] | None:
+        with self._lock:
+            if self._lag is not None or not self._newest:
+                return super()._take()
+            _, (change, size) = self._newest.popitem(last=False)
+            self._newest_bytes -= size
+            return (change,)
 
 
 class Reader(Generic[T]):
