@@ -204,6 +204,9 @@ class _FakeOperations(Operations):
         self._session()  # It raises ClosedError.
         return convert(self.node._session.answer(verb, fields))
 
+    async def _ping_once(self, deadline: float) -> None:
+        self._session()
+
     async def _candidates(self, service: str | None, *, synced: bool) -> Iterable[Candidate]:
         self._session()
         if service is not None:

@@ -17,7 +17,7 @@ from .._errors import Error
 from .._following import Contact
 from .._runtime import unpatched
 from . import _wire
-from ._errors import DisconnectedError, disconnected, failure, no_node
+from ._errors import DisconnectedError, disconnected, failure, malformed, no_node
 from ._tls import Credentials
 from ._waiters import Waiter
 
@@ -25,7 +25,7 @@ _READ_SIZE, _WRITE_SIZE = 256 << 10, 64 << 10
 # The node may leave this many heartbeats in a row unanswered. They are counted instead of timed, so that a pause of this
 # process, or of the reader, counts as one interval at most.
 UNANSWERED_MAX = 4
-_HEARTBEAT_ID = 1  # A PING of is_usable() follows a request, so it never has this id.
+_HEARTBEAT_ID, _PING_ID = 1, 2  # The PONG of a heartbeat is skipped, and that of ping() is awaited.
 
 _connections: "weakref.WeakSet[Connection]" = weakref.WeakSet()
 
@@ -173,6 +173,12 @@ class Connection:
         with contextlib.suppress(DisconnectedError):
             await self.send(waiter, _wire.PING, b"", deadline, _HEARTBEAT_ID)
 
+    async def ping(self, waiter: Waiter, deadline: float) -> None:
+        """For a connection without an open request."""
+        await self.send(waiter, _wire.PING, b"", deadline, _PING_ID)
+        if (await self.receive(waiter, deadline)).kind != _wire.PONG:
+            raise malformed("the node answered a request that was not sent")
+
     async def receive(self, waiter: Waiter, deadline: float) -> _wire.Frame:
         while (frame := await self.poll(waiter, deadline)) is None:
             if time.monotonic() >= deadline:
@@ -229,9 +235,7 @@ class Connection:
             now = time.monotonic()
             self.heartbeat_due = now + self.heartbeat_interval
             if not self.is_local and now - self.last_used > 1:
-                deadline = now + min(1, (deadline - now) / 2)
-                await self.send(waiter, _wire.PING, b"", deadline)
-                return (await self.receive(waiter, deadline)).kind == _wire.PONG
+                await self.ping(waiter, now + min(1, (deadline - now) / 2))
         except Error:
             return False
         return True

@@ -656,7 +656,26 @@ class Operations:
 
     async def ping(self) -> None:
         """Raises an error unless the node answers. Use it to find a wrong address or token at the start."""
-        await self.get("system", "ping")
+        deadline = _deadline(self._timeout)
+        await self._retry(lambda: self._ping_once(deadline), deadline)
+
+    async def _ping_once(self, deadline: float) -> None:
+        """A PING frame needs no right, unlike a verb, which a token's rules may forbid."""
+        pool = self._process().pool
+        with pool.plain_turns.ticket() as ticket, contextlib.ExitStack() as cleanup:
+            if ticket is not None:
+                await self._waiter.result(ticket, deadline)
+            connection = await pool.take(deadline)
+            cleanup.callback(connection.close)
+            connection.is_patient = True
+            try:
+                await connection.ping(self._waiter, deadline)
+            except DisconnectedError:
+                if pool.is_closed:
+                    raise closed_error() from None
+                raise
+            cleanup.pop_all()
+            pool.give_back(connection)
 
     async def leave(self, timeout: float = 30) -> None:
         """Makes the node leave the cluster and stop. Returns when it has closed the connection."""
