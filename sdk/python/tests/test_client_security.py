@@ -90,6 +90,32 @@ class Security(ClientTest):
         for text, cause in ((f'"{reader}"', "quotes"), ("short", "line 1"), ("#", "no token"), (reader.encode("utf-16"), "UTF-16")):
             self.assertRaisesRegex(gb.SecurityError, cause, Client, node.port, token_file=self.write("bad", text))
 
+    def test_a_token_file_gives_its_first_word_and_leaves_the_rest_to_the_node(self):
+        token = "t" * 16
+        self.write("tokens", token)
+        node = self.start("a", "--client-token-file", "tokens")
+        for rest in (" read:value:flags write:service:cart # cart", "\tadmin", f"\r\n{'u' * 16} read:value:flags", "\nold", "\n'quoted'"):
+            with self.subTest(rest):
+                self.client(node.port, token_file=self.write("token", f"\ufeff# ours\r\n\r\n{token}{rest}")).ping()
+
+    def test_ping_needs_no_right(self):
+        token = "t" * 16
+        self.write("tokens", f"{token} read:value:flags")
+        node = self.start("a", "--client-token-file", "tokens")
+        client = self.client(node.port, token=token)
+        client.ping()
+        connection = client._operations._process().pool._idle[0]
+        connection.last_used -= 2  # The pool tests such a connection with a PING of its own.
+        client.ping()
+        self.assertEqual(list(client._operations._process().pool._idle), [connection])
+        self.assertIsNone(client.get("flags", "k"))
+
+        async def main():
+            async with AsyncClient(node.port, token=token, timeout=PATIENCE) as other:
+                await other.ping()
+
+        asyncio.run(main())
+
     def test_certificates(self):
         self.make_ca()
         for command in ("client reader --read-only --dir ca", f"init --cluster {CLUSTER} --dir other", "client writer --dir other"):

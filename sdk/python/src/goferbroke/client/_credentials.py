@@ -4,7 +4,9 @@
 import base64
 import hashlib
 import os
+import pathlib
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
@@ -43,15 +45,29 @@ class Block(NamedTuple):
 
 @dataclass(frozen=True, repr=False)
 class Content:
+    """A credential from memory, or what one read of its file gave."""
+
     data: bytes
+    origin: str = "data"
+    read_error: str | None = None
 
 
-Source: TypeAlias = Path | Content
+Source: TypeAlias = pathlib.Path | Content
+
+
+def _read(source: Source) -> Content:
+    if isinstance(source, Content):
+        return source
+    try:
+        with source.open("rb") as file:
+            return Content(file.read(_FILE_MAX + 1), f"file {source}")
+    except OSError as error:
+        return Content(b"", f"file {source}", error.strerror or str(error))
 
 
 def _source(name: str, path: Path | None, data: str | bytes | None) -> Source | None:
     if data is None:
-        return path
+        return None if path is None else _file_source(path)
     if not isinstance(data, str | bytes):
         raise TypeError(f"{name}_data must be a str or bytes, not {type(data).__name__}")
     if path is not None:
@@ -59,30 +75,46 @@ def _source(name: str, path: Path | None, data: str | bytes | None) -> Source | 
     return Content(data.encode() if isinstance(data, str) else data)
 
 
-class Sources:
-    """The file or the content of each credential, or None."""
+def _file_source(path: Path) -> Source:
+    file = pathlib.Path(os.fsdecode(path)).absolute()  # A daemon may change its directory later.
+    is_pipe_or_device = os.path.exists(file) and not os.path.isfile(file)
+    return _read(file) if is_pipe_or_device else file  # A second read of a pipe would block, or find nothing.
 
-    def __init__(self, tls: TLS) -> None:
-        self.cluster_key = _source("cluster_key", tls.cluster_key_file, tls.cluster_key_data)
-        self.ca = _source("ca", tls.ca_file, tls.ca_data)
-        self.cert = _source("cert", tls.cert_file, tls.cert_data)
-        self.key = _source("key", tls.key_file, tls.key_data)
-        self.key_password = _source("key_password", tls.key_password_file, tls.key_password_data)
-        self.crl = _source("crl", tls.crl_file, tls.crl_data)
+
+class Contents(NamedTuple):
+    token: Content | None = None
+    cluster_key: Content | None = None
+    ca: Content | None = None
+    cert: Content | None = None
+    key: Content | None = None
+    key_password: Content | None = None
+    crl: Content | None = None
+
+
+class Sources:
+    """The file or the content of each credential that was given."""
+
+    def __init__(self, token_file: Path | None, tls: TLS) -> None:
+        self._sources = {
+            "token": _source("token", token_file, None),
+            "cluster_key": _source("cluster_key", tls.cluster_key_file, tls.cluster_key_data),
+            "ca": _source("ca", tls.ca_file, tls.ca_data),
+            "cert": _source("cert", tls.cert_file, tls.cert_data),
+            "key": _source("key", tls.key_file, tls.key_data),
+            "key_password": _source("key_password", tls.key_password_file, tls.key_password_data),
+            "crl": _source("crl", tls.crl_file, tls.crl_data),
+        }
+
+    def read(self) -> Contents:
+        return Contents(**{name: _read(source) for name, source in self._sources.items() if source is not None})
 
 
 class CredentialFile:
-    def __init__(self, what: str, source: Source) -> None:
-        if isinstance(source, Content):
-            self.name = f"{what} data"
-            self._data = source.data
-        else:
-            self.name = f"{what} file {os.fspath(source)}"
-            try:
-                with open(source, "rb") as file:
-                    self._data = file.read(_FILE_MAX + 1)
-            except OSError as error:
-                raise failure("GB_ETLS", f"cannot read the {self.name}: {error.strerror}") from error
+    def __init__(self, what: str, content: Content) -> None:
+        self.name = f"{what} {content.origin}"
+        self._data = content.data
+        if content.read_error is not None:
+            raise failure("GB_ETLS", f"cannot read the {self.name}: {content.read_error}")
         if len(self._data) > _FILE_MAX:
             raise self.refusal("it is larger than 4 MiB; check the path")
         if self._data.startswith((b"\xff\xfe", b"\xfe\xff")) or b"-\0-\0" in self._data:
@@ -95,24 +127,22 @@ class CredentialFile:
     def password(self) -> bytes:
         return b"".join(self._data.removeprefix(b"\xef\xbb\xbf").splitlines()[:1])
 
-    def _secret_lines(self, what: str) -> list[tuple[int, str]]:
+    def _secret_lines(self, what: str) -> Iterator[tuple[int, str]]:
         lines = [(number, line) for number, line in enumerate(self._lines, 1) if line and not line.startswith("#")]
         if not lines:
             raise self.refusal(f"no {what} found; make one with `gofer keygen`")
         for number, line in lines:
             if re.match(f"([\"'`])[^{_SPACES}]*\\1($|[{_SPACES}])", line):
                 raise self.refusal(f"line {number} has quotes around the {what}; remove them")
-        return lines
+            yield number, line
 
     def token(self) -> bytes:
-        """The first token."""
-        tokens = []
-        for number, line in self._secret_lines("token"):
-            match = re.fullmatch(f"([!-~]{{16,255}})([{_SPACES}]+(?i:read-only|read-write))?([{_SPACES}]+#.*)?", line)
-            if match is None:
-                raise self.refusal(f"line {number} is not a token of 16 to 255 printable ASCII characters, with an optional role")
-            tokens.append(match[1].encode())
-        return tokens[0]
+        """The first token. Its role or rules, and the later lines, concern only the node."""
+        number, line = next(self._secret_lines("token"))
+        match = re.match(f"([!-~]{{16,255}})($|[{_SPACES}])", line)
+        if match is None:
+            raise self.refusal(f"line {number} does not begin with a token of 16 to 255 printable ASCII characters")
+        return match[1].encode()
 
     def shared_key(self) -> tuple[str, bytes]:
         """The first key, after its identity in TLS."""

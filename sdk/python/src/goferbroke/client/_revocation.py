@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from .._log import log
 from . import _signatures
-from ._credentials import CERTIFICATE, CredentialFile, Source
+from ._credentials import CERTIFICATE, Content, CredentialFile
 from ._errors import failure
 
 _INTEGER, _SEQUENCE, _KEY_ID, _TAGGED_0, _TAGGED_3 = 0x02, 0x30, 0x80, 0xA0, 0xA3
@@ -96,7 +96,8 @@ def _list(der: bytes) -> _List:
 
 
 class Revocations:
-    def __init__(self, crl: Source, ca: Source) -> None:
+    def __init__(self, crl: Content, ca: Content) -> None:
+        self.contents = crl, ca
         self._file = CredentialFile("CRL", crl)
         lists, cas = self._file.blocks("CRL"), CredentialFile("CA", ca).blocks(CERTIFICATE)
         try:

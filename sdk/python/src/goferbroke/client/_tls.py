@@ -7,21 +7,30 @@ import ssl
 import sys
 import tempfile
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._errors import Error
 from .._log import log
 from .._types import TLS, Path
-from ._credentials import CERTIFICATE, PRIVATE_KEY, CredentialFile, Source, Sources
+from ._credentials import CERTIFICATE, PRIVATE_KEY, Content, Contents, CredentialFile, Sources
 from ._errors import failure
 from ._revocation import Revocations
 from ._wire import TOKEN_MAX
 
 _ALPN = ["goferbroke/1"]
+# The files of one group only work together. Each group is renewed on its own, so that a bad file does not hold up the others.
+_GROUPS = (("token",), ("cluster_key",), ("ca",), ("cert", "key", "key_password"))
+
+
+class _Loaded(NamedTuple):
+    contents: Contents
+    token: bytes
+    context: ssl.SSLContext | None
+    context_class: type[ssl.SSLContext]
 
 
 class Credentials:
-    """What a client port may ask for. Files are read at once, and again for a new connection after they have changed."""
+    """What a client port may ask for. Files are read at once, and again for each connection. Threads share it without a lock."""
 
     def __init__(self, token: str | None, token_file: Path | None, tls: TLS | ssl.SSLContext | None) -> None:
         if token is not None and token_file is not None:
@@ -30,42 +39,55 @@ class Credentials:
             raise TypeError(f"token must be a str, not {type(token).__name__}")
         if not isinstance(tls, TLS | ssl.SSLContext | None):
             raise TypeError(f"tls must be a goferbroke.TLS or an ssl.SSLContext, not {type(tls).__name__}")
-        self._token, self._token_file, self._tls = (token or "").encode(), token_file, tls
+        self._token, self._tls = (token or "").encode(), tls
         if len(self._token) > TOKEN_MAX:
             raise failure("GB_EINVAL", f"the token has {len(self._token)} bytes, and the limit is {TOKEN_MAX}")
-        paths = [tls.cluster_key_file, tls.ca_file, tls.cert_file, tls.key_file, tls.key_password_file] if isinstance(tls, TLS) else []
-        paths += [tls.crl_file] if isinstance(tls, TLS) else []
-        self._paths = [path for path in (token_file, *paths) if path is not None]
-        self._stamps = [_stamp(path) for path in self._paths]
-        self._sources = Sources(tls if isinstance(tls, TLS) else TLS())
-        self._context_class = ssl.SSLContext
+        self._sources = Sources(token_file, tls if isinstance(tls, TLS) else TLS())
+        self._logged_causes: dict[tuple[str, ...], str] = {}
         self._revocations: Revocations | None = None
-        self._loaded = self._load()
+        contents = self._sources.read()
+        self._loaded = self._load(contents)
+        self._load_revocations(contents.crl, contents.ca)
 
-    def _load(self) -> tuple[bytes, ssl.SSLContext | None]:
-        token = self._token if self._token_file is None else CredentialFile("token", self._token_file).token()
-        context = _context(self._tls, self._sources) if isinstance(self._tls, TLS) else self._tls
+    def _load(self, contents: Contents) -> _Loaded:
+        context_class = ssl.SSLContext
+        token = self._token if contents.token is None else CredentialFile("token", contents.token).token()
+        context = _context(self._tls, contents) if isinstance(self._tls, TLS) else self._tls
         if context is not None:
             context.set_alpn_protocols(_ALPN)
-        if self._sources.crl is not None and self._sources.ca is not None:
-            self._revocations = Revocations(self._sources.crl, self._sources.ca)
-        return token, context
+        return _Loaded(contents, token, context, context_class)
+
+    def _load_revocations(self, crl: Content | None, ca: Content | None) -> None:
+        if crl is not None and ca is not None and (self._revocations is None or self._revocations.contents != (crl, ca)):
+            self._revocations = Revocations(crl, ca)
 
     def current(self) -> tuple[bytes, ssl.SSLContext | None]:
-        stamps = [_stamp(path) for path in self._paths]
-        context_class = ssl.SSLContext  # Once gevent has replaced it, earlier contexts no longer work.
-        if stamps != self._stamps or context_class is not self._context_class:
-            try:
-                self._loaded = self._load()
-            except Error as error:
-                log.warning("cannot reload the client's credentials; the previous ones stay in use cause=%r", str(error))
-            self._stamps = stamps
-            self._context_class = context_class
-        return self._loaded
+        """Raises an error if the revocation list is unusable, because the previous one may lack a revocation."""
+        loaded = self._loaded
+        fresh = self._sources.read()
+        if loaded.context_class is not ssl.SSLContext:  # Once gevent has replaced it, earlier contexts no longer work.
+            loaded = self._load(loaded.contents)
+        for group in _GROUPS:
+            loaded = self._renew(loaded, group, fresh)
+        self._loaded = loaded
+        self._load_revocations(fresh.crl, loaded.contents.ca)
+        return loaded.token, loaded.context
+
+    def _renew(self, loaded: _Loaded, group: tuple[str, ...], fresh: Contents) -> _Loaded:
+        contents = loaded.contents._replace(**{name: getattr(fresh, name) for name in group})
+        try:
+            renewed = loaded if contents == loaded.contents else self._load(contents)
+        except Error as error:
+            if self._logged_causes.get(group) != (cause := str(error)):
+                self._logged_causes[group] = cause
+                log.warning("cannot reload the client's credentials; the previous ones stay in use cause=%r", cause)
+            return loaded
+        self._logged_causes.pop(group, None)
+        return renewed
 
     def check_node(self, connection: ssl.SSLSocket) -> None:
         """Runs after the handshake, in which OpenSSL has checked the chain and the purpose, and before the token is sent."""
-        if not isinstance(self._tls, TLS) or self._sources.cluster_key is not None:
+        if not isinstance(self._tls, TLS) or self._loaded.contents.cluster_key is not None:
             return
         certificate: dict[str, Any] = connection.getpeercert() or {}
         if not certificate:
@@ -80,14 +102,6 @@ class Credentials:
             raise failure("GB_ETLS", f"the node's certificate is for {[name for _, name in names]}, not for {identity!r}")
 
 
-def _stamp(path: Path) -> tuple[int, ...]:
-    try:
-        status = os.stat(path)
-    except OSError:
-        return ()
-    return status.st_ino, status.st_size, status.st_ctime_ns
-
-
 def _matches(kind: str, name: str, identity: str) -> bool:
     if ":" in identity:
         return kind == "URI" and name == identity
@@ -98,27 +112,27 @@ def _matches(kind: str, name: str, identity: str) -> bool:
     return kind == "DNS" and (name.lower() == host or bool(label and domain) and name.lower() == f"*.{domain}")
 
 
-def _context(tls: TLS, sources: Sources) -> ssl.SSLContext:
+def _context(tls: TLS, contents: Contents) -> ssl.SSLContext:
     if tls.mode != "require":
         raise failure("GB_EINVAL", "a client takes no mode; leave it out of TLS(...)")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname = False  # Certificates of `gofer cert` have no host name.
-    if sources.cluster_key is not None:
-        if any((sources.ca, sources.cert, sources.key, sources.crl, tls.identity)):
+    if contents.cluster_key is not None:
+        if any((contents.ca, contents.cert, contents.key, contents.crl, tls.identity)):
             raise failure("GB_EINVAL", "give either cluster_key_file, or ca_file with the other fields")
-        _use_shared_key(context, sources.cluster_key)
+        _use_shared_key(context, contents.cluster_key)
         return context
-    if sources.ca is None or (sources.cert is None) != (sources.key is None):
+    if contents.ca is None or (contents.cert is None) != (contents.key is None):
         raise failure("GB_EINVAL", "TLS needs cluster_key_file or ca_file, and either both or none of cert_file and key_file")
-    _trust(context, CredentialFile("CA", sources.ca))
-    if sources.cert is not None and sources.key is not None:
-        _use_certificate(context, sources.cert, sources.key, sources.key_password)
+    _trust(context, CredentialFile("CA", contents.ca))
+    if contents.cert is not None and contents.key is not None:
+        _use_certificate(context, contents.cert, contents.key, contents.key_password)
     return context
 
 
-def _use_shared_key(context: ssl.SSLContext, source: Source) -> None:
-    identity_and_key = CredentialFile("shared key", source).shared_key()
+def _use_shared_key(context: ssl.SSLContext, content: Content) -> None:
+    identity_and_key = CredentialFile("shared key", content).shared_key()
     set_callback = getattr(context, "set_psk_client_callback", None)
     if set_callback is None or not getattr(ssl, "HAS_PSK", False):
         needs = f"a shared key needs Python 3.13 or later with ssl.HAS_PSK, and this is {sys.version.split()[0]}"
@@ -148,7 +162,7 @@ def _trust(context: ssl.SSLContext, file: CredentialFile) -> None:
         raise file.refusal("a certificate is damaged; copy or export it again as PEM") from error
 
 
-def _use_certificate(context: ssl.SSLContext, certificate: Source, key: Source, key_password: Source | None) -> None:
+def _use_certificate(context: ssl.SSLContext, certificate: Content, key: Content, key_password: Content | None) -> None:
     certificate_file = CredentialFile("certificate", certificate)
     chain = certificate_file.blocks(CERTIFICATE)
     key_file = CredentialFile("private key", key)
