@@ -12,7 +12,7 @@ import goferbroke as gb
 from client_support import ClientTest
 from goferbroke.client import _messages
 from goferbroke.servers import _offer
-from goferbroke.servers._checks import LocalChecks, PathCheck, PortCheck, Result, Verdict, health_request
+from goferbroke.servers._checks import LocalChecks, PathCheck, PortCheck, Result, Verdict, guess_scheme, health_request
 from goferbroke.servers._ports import Target
 from support import CLUSTER, PATIENCE
 
@@ -40,6 +40,28 @@ class Rules(unittest.TestCase):
         self.play(FAILED, FAILED)
         self.play(FAILED, FAILED, PASSED)
         self.assertEqual(set(self.reports), {"failing"})
+
+    def reports_of(self, *results):
+        reports = []
+        check = mock.Mock(run=mock.Mock(side_effect=results), interval=0)
+        self.assertRaises(StopIteration, LocalChecks(lambda *report: reports.append(report))._repeat, check)
+        return reports
+
+    def test_the_timed_out_mark_only_falls_until_a_pass(self):
+        late, busy, broken = Result(FAILED, "late", True), Result(FAILED, "503"), Result(FAILED, "500")
+        timed_out, failing = ("failing", "late", True), ("failing", "503", False)
+        self.assertEqual(self.reports_of(late, late, late, busy, late, late, broken, late), [timed_out, failing])
+        self.assertEqual(self.reports_of(busy, late, late, broken), [failing])
+        self.assertEqual(self.reports_of(busy, busy, Result(PASSED), late, late), [failing, ("healthy", "", False), timed_out])
+
+    def test_a_second_check_changes_nothing_in_a_period_of_failure_but_the_mark(self):
+        reports = []
+        checks = LocalChecks(lambda *report: reports.append(report))
+        checks._publish("path", Result(FAILED, "late", True))
+        for result in (Result(FAILED, "refused"), Result(PASSED)) * 2:
+            checks._publish("port", result)
+        checks._publish("path", Result(PASSED))
+        self.assertEqual(reports, [("failing", "late", True), ("failing", "late; refused", False), ("healthy", "", False)])
 
     def test_invalid_options_are_refused(self):
         for wrong in ((None, "a", None), (None, None, 1), ("/", "a\r\nb", None), ("/", "a\n", None), ("/", "", None), ("/", None, 0)):
@@ -107,6 +129,8 @@ class WithNode(ClientTest):
         self.gofer("cert", "init", "--cluster", CLUSTER, "--dir", "ca")
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.home / "ca/ca.crt", self.home / "ca/ca.key")
+        self.server_names = []
+        context.sni_callback = lambda _socket, name, _context: self.server_names.append(name)
         self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
 
     def offer(self, health_path=None, service="cart", host=None, timeout=None, address=None, **options):
@@ -154,6 +178,20 @@ class WithNode(ClientTest):
         self.offer("/health")
         self.expect("healthy")
         self.assertEqual(self.sent_checks(), [[{"kind": "tcp"}, {"kind": "https", "path": "/health"}]])
+
+    def test_a_host_that_is_a_name_is_the_tls_server_name(self):
+        self.use_tls()
+        self.serve()
+        target = Target("127.0.0.1", self.server.server_port)
+        names = dict.fromkeys(("cart.example", "cart.example:8443", "cart.example.:1"), "cart.example")
+        names |= dict.fromkeys((None, "10.0.0.1", "10.0.0.1:80", "10.1", "[::1]:80", "::1", ".example", "a..b", "a" * 64))
+        for host, name in names.items():
+            with self.subTest(host):
+                self.server_names.clear()
+                request = health_request("/health", host, None)
+                self.assertEqual(guess_scheme(target, request), "https")
+                self.assertIs(PathCheck(target, "https", request).run().verdict, PASSED)
+                self.assertEqual(self.server_names, [name, name])
 
     def test_a_tls_server_that_answers_late_is_listed_meanwhile(self):
         self.use_tls()

@@ -66,7 +66,7 @@ def guess_scheme(target: Target, request: HealthRequest) -> Scheme | None:
                 return "http"
             plain = "http"
         with target.connect(_GUESS_SECONDS) as connection:
-            return "https" if answers_tls(connection, time.monotonic() + _GUESS_SECONDS) else plain
+            return "https" if answers_tls(connection, host, time.monotonic() + _GUESS_SECONDS) else plain
     except OSError:
         return None
 
@@ -134,13 +134,22 @@ class PathCheck:
 Check = PortCheck | PathCheck
 
 
+class _State(enum.IntEnum):
+    """From the best to the worst."""
+
+    HEALTHY = enum.auto()
+    TIMED_OUT = enum.auto()
+    FAILING = enum.auto()
+
+
 class LocalChecks:
-    """Reports each change of the worst state."""
+    """Reports each change of the worst state. While that stays failing, only the end of the timed-out mark is worth gossip."""
 
     def __init__(self, report: Callable[[Health, str, bool], None]) -> None:
         """`report` gets the health, the output, and whether all failures are timeouts."""
         self._report = report
         self._failing: dict[Check, Result] = {}
+        self._state = _State.HEALTHY
         self._lock = unpatched(_thread, "allocate_lock")()
         self._stopped: Outcome[None] = Outcome("the checks still run")
 
@@ -156,18 +165,21 @@ class LocalChecks:
         self._stopped.succeed(None)
 
     def _repeat(self, check: Check) -> None:
-        failures = _FAILURES_TO_FAIL if check in self._failing else 0
+        cause = self._failing.get(check)
+        failures = 0 if cause is None else _FAILURES_TO_FAIL
         while True:
             result = check.run()
             if result.verdict is Verdict.PASSED:
-                if failures >= _FAILURES_TO_FAIL:
-                    self._publish(check, result)
+                cause = None
                 failures = 0
+                self._publish(check, result)
             elif result.verdict is Verdict.FAILED:
                 failures += 1
-                known = self._failing.get(check)
-                if failures >= _FAILURES_TO_FAIL and (known is None or known.is_timed_out != result.is_timed_out):
-                    self._publish(check, result)
+                # A check is timed out only while all of its failures since the last pass were timeouts.
+                if cause is None or not result.is_timed_out:
+                    cause = result
+                if failures >= _FAILURES_TO_FAIL:
+                    self._publish(check, cause)
             if self._stopped.ends_within(check.interval):
                 return
 
@@ -176,7 +188,12 @@ class LocalChecks:
             if result.verdict is Verdict.FAILED:
                 self._failing[check] = result
             else:
-                del self._failing[check]
+                self._failing.pop(check, None)
             failures = self._failing.values()
-            is_timed_out = bool(failures) and all(each.is_timed_out for each in failures)
-            self._report(Health.FAILING if failures else Health.HEALTHY, "; ".join(each.output for each in failures), is_timed_out)
+            states = (_State.TIMED_OUT if each.is_timed_out else _State.FAILING for each in failures)
+            state = max(states, default=_State.HEALTHY)
+            has_recovered = state is _State.HEALTHY and self._state is not _State.HEALTHY
+            if has_recovered or state > self._state:
+                self._state = state
+                output = "; ".join(each.output for each in failures)
+                self._report(Health.FAILING if failures else Health.HEALTHY, output, state is _State.TIMED_OUT)

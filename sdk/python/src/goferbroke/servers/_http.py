@@ -7,13 +7,14 @@ import socket
 import ssl
 import time
 from collections.abc import Callable
-from typing import Literal, TypeVar
+from typing import Any, Literal, TypeVar
 
 T = TypeVar("T")
 Scheme = Literal["http", "https"]
 _ANSWER_SIZE_MAX = 65536
 _TLS_ALERT_OR_HANDSHAKE = (b"\x15", b"\x16")
 _FINAL_STATUS = re.compile(rb"^HTTP/1\.[01] ([2-9]\d\d)", re.MULTILINE)
+_NAME_AND_PORT = re.compile(r"(?P<name>([-\w]{1,63}\.)*(?P<last_label>[-\w]{1,63}))\.?(:\d*)?", re.ASCII)
 
 
 class _Plain:
@@ -31,17 +32,24 @@ class _Plain:
         return self._connection.recv(_ANSWER_SIZE_MAX)
 
 
+def _server_name(host: str) -> bytes | None:
+    """RFC 6066 allows no address, port or final dot. It is bytes, because for a str the ssl module would import the IDNA codec."""
+    match = _NAME_AND_PORT.fullmatch(host)
+    return None if match is None or match["last_label"].isdigit() else match["name"].encode()
+
+
 class _Encrypted:
     """Like the node's check, it does not verify the certificate, which rarely names the server's address."""
 
-    def __init__(self, plain: _Plain) -> None:
+    def __init__(self, plain: _Plain, host: str) -> None:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
         self._plain = plain
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
-        self._tls = context.wrap_bio(self._incoming, self._outgoing)
+        server_name: Any = _server_name(host)  # Older type stubs lack bytes.
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=server_name)
 
     def send(self, data: bytes) -> None:
         """The next receive() flushes it."""
@@ -70,11 +78,11 @@ def authority_of(connection: socket.socket) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def answers_tls(connection: socket.socket, deadline: float) -> bool:
+def answers_tls(connection: socket.socket, host: str, deadline: float) -> bool:
     plain = _Plain(connection, deadline)
     try:
         # A plain server would block a worker until its "request" ends. To a TLS server, these four bytes are less than a record's header.
-        plain.send(_Encrypted(plain).hello() + b"\r\n\r\n")
+        plain.send(_Encrypted(plain, host).hello() + b"\r\n\r\n")
         return plain.receive().startswith(_TLS_ALERT_OR_HANDSHAKE)
     except TimeoutError:
         raise  # A busy TLS server must not pass for a plain one.
@@ -85,7 +93,7 @@ def answers_tls(connection: socket.socket, deadline: float) -> bool:
 def get_status(connection: socket.socket, scheme: Scheme, host: str, path: str, deadline: float) -> int:
     """Raises OSError unless the server sends a status."""
     plain = _Plain(connection, deadline)
-    stream: _Plain | _Encrypted = _Encrypted(plain) if scheme == "https" else plain
+    stream: _Plain | _Encrypted = _Encrypted(plain, host) if scheme == "https" else plain
     stream.send(f"GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode())
     answer = stream.receive()
     # It reads the body too, because the server might log a connection that was reset.
