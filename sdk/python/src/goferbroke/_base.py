@@ -16,7 +16,7 @@ from ._closing import Closer, Steps
 from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, NotSyncedError, UnknownMemberError, error_for
 from ._events import LAGGED_USER_EVENTS, LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log_event, summary_of
 from ._feeding import Feed
-from ._following import Contact, Followed, FollowedShared
+from ._following import Contact, Followed, FollowedShared, check_service
 from ._instances import Health, Instance, ServiceDefinition, default_id, definition_of
 from ._log import log
 from ._monitoring import Problem, Severity, Statistics
@@ -28,7 +28,7 @@ from ._shared import RawShared, SharedBuffer, SharedWatch, list_shared, name_byt
 from ._threads import interruptibly, start_handle
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, SharedEntry, Status, UserEvent
 from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ticks, ttl_ms
-from ._waiting import Buffer, Outcome, Stream
+from ._waiting import Buffer, ChangeBuffer, Outcome, Stream
 
 T = TypeVar("T")
 _LANE_MEMBERSHIP, _LANE_USER = 0, 3
@@ -148,21 +148,21 @@ class BaseNode:
         sees this value has also seen this node's earlier writes, or newer values of their keys.
         """
         kind, data = encode(value, type)
-        self._handle.set(group, key, kind, data, ttl_ms(ttl), ordered)
+        self._handle.set(name_bytes(group), name_bytes(key), kind, data, ttl_ms(ttl), ordered)
 
     def delete(self, group: str, key: str) -> bool:
         """Deletes one of this node's values, and returns whether it existed."""
-        return self._handle.delete(group, key)
+        return self._handle.delete(name_bytes(group), name_bytes(key))
 
     def get(self, group: str, key: str, *, member: str | None = None) -> Value | None:
         """Returns the newest known value of `member` (default: this node), or None if the key or the member is unknown."""
-        found = self._handle.get(self.name if member is None else member, group, key)
+        found = self._handle.get(self.name if member is None else member, name_bytes(group), name_bytes(key))
         return None if isinstance(found, int) else decode(*found)
 
     def entry(self, group: str, key: str, *, member: str | None = None) -> Entry:
         """As get(), but with the value's type. Raises NotFoundError or its subclass UnknownMemberError."""
         owner = self.name if member is None else member
-        found = self._handle.get(owner, group, key)
+        found = self._handle.get(owner, name_bytes(group), name_bytes(key))
         if isinstance(found, int):
             raise error_for(found, about=f"{group}/{key} of {owner!r}")
         return Entry(owner, group, key, decode(*found), ValueType(found[0]))
@@ -180,7 +180,7 @@ class BaseNode:
         return found
 
     def _entries_of(self, owner: str, group: str | None) -> list[Entry]:
-        records = sorted(self._handle.records(owner, _LANE_USER, group))
+        records = sorted(self._handle.records(owner, _LANE_USER, None if group is None else name_bytes(group)))
         return [Entry(owner, its_group, key, decode(kind, data), ValueType(kind)) for its_group, key, kind, data in records]
 
     # Shared values
@@ -289,7 +289,8 @@ class BaseNode:
     def _member(self, name: str, generation: int, status: int, flags: int, host: str, port: int) -> Member:
         tags = {}
         with contextlib.suppress(UnknownMemberError):  # It has just been forgotten.
-            tags = {key: data.decode(errors="replace") for _, key, _, data in self._handle.records(name, _LANE_MEMBERSHIP, "tag")}
+            records = self._handle.records(name, _LANE_MEMBERSHIP, b"tag")
+            tags = {name_bytes(key).decode(errors="replace"): data.decode(errors="replace") for _, key, _, data in records}
         return Member(name, generation, Status(status), host, port, bool(flags & _MEMBER_IS_SELF), tags)
 
     def shard_table(self, count: int, replicas: int = 1, *, tags: Mapping[str, str] | None = None) -> ShardTable:
@@ -338,16 +339,20 @@ class BaseNode:
         """
         return interruptibly(lambda: self._handle.metrics(bool(process)), "metrics")
 
-    # Streams. Each buffers at most `buffer` items and 64 MiB.
+    # Streams. Each buffers at most 64 MiB.
 
     def watch(self, group: str | None = None, key: str | None = None, *, member: str | None = None, buffer: int = 1024) -> Stream[Change]:
-        """Streams later changes of values; None matches everything. To miss nothing, watch first and then call entries()."""
+        """Streams later changes of values; None matches everything. To miss nothing, watch first and then call entries().
+
+        The reader gets every change in order while at most `buffer` wait. Beyond that it skips to the newest change of each key,
+        until it has caught up. It gets Lagged only if those exceed 64 MiB, or if the node's own queue has overflowed.
+        """
         _check_filters(group, key, member)
 
         def wants(change: Change) -> bool:
             return group in (None, change.group) and key in (None, change.key) and member in (None, change.member)
 
-        return self._stream(Kind.DELTA, Buffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(group))
+        return self._stream(Kind.DELTA, ChangeBuffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(name_bytes(group)))
 
     def watch_shared(self, group: str | None = None, key: str | None = None, *, buffer: int = 1024) -> SharedWatch:
         """Streams the current shared values, and then their changes, deletions and expiries; None matches everything.
@@ -379,6 +384,8 @@ class BaseNode:
     @contextlib.contextmanager
     def _following(self, followed: Followed[Any], allow_stale: bool) -> Iterator[Outcome[None]]:
         """The block waits for the first complete state, and its timeout is only logged."""
+        if not isinstance(followed, FollowedShared):
+            check_service(followed._name)
         followed._allows_stale = allow_stale
         feed = Feed(self._handle, followed, self._contact_source())
         followed._unsubscribe, followed._check_blocking = feed.stop, self._check_blocking
