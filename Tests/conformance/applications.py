@@ -49,9 +49,6 @@ class Application(Driver):
     def ages(self):
         return [float(word) for word in self.do("ages")[0]]
 
-    def log_count(self, text):
-        return sum(text in " ".join(words) for words in self.events("log"))
-
 
 class CuttingProxy(socketserver.ThreadingUnixStreamServer):
     """Forwards to a node's socket. It closes the first connection on which the node's answer has the text `mark`."""
@@ -82,6 +79,38 @@ class CuttingProxy(socketserver.ThreadingUnixStreamServer):
                 elif self.mark and self.mark in data:
                     self.mark = None
                     return
+                (node if source is client else client).sendall(data)
+
+
+class Relay(socketserver.ThreadingTCPServer):
+    """Forwards to a client port on loopback."""
+
+    daemon_threads = True
+    request_queue_size = 64
+
+    def __init__(self, port):
+        super().__init__(("127.0.0.1", 0), None)
+        self.address = f"127.0.0.1:{self.server_address[1]}"
+        self._target = ("127.0.0.1", port)
+        self._clients = []
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def cut(self):
+        """Ends every connection so far."""
+        for client in list(self._clients):
+            with contextlib.suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
+
+    def finish_request(self, client, _):
+        self._clients.append(client)
+        with contextlib.suppress(OSError), socket.create_connection(self._target) as node:
+            for end in (client, node):
+                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := (source := select.select([client, node], [], [])[0][0]).recv(65536):
                 (node if source is client else client).sendall(data)
 
 

@@ -11,6 +11,7 @@ from support import ROOT
 
 FOLDER = pathlib.Path(__file__).resolve().parent
 SWIFT_ONLY = "the Kit"
+GAPS = {(SWIFT_ONLY, "c"), (SWIFT_ONLY, "go"), (SWIFT_ONLY, "python"), ("following values and services", "c")}
 
 
 def all_tests():
@@ -36,7 +37,7 @@ class LanguageTable(unittest.TestCase):
     def test_a_language_has_a_feature_exactly_if_its_scenarios_run(self):
         tested = {(test.feature, test.language) for test in all_tests() if isinstance(test, Scenario)}
         self.assertEqual({place for place, cell in self.cells.items() if cell != "no"}, tested | {(SWIFT_ONLY, "swift")})
-        self.assertEqual({feature for (feature, _), cell in self.cells.items() if cell == "no"}, {SWIFT_ONLY})
+        self.assertEqual({place for place, cell in self.cells.items() if cell == "no"}, GAPS)
 
     def test_each_name_in_a_cell_is_used_by_the_driver_or_is_a_setting_of_a_scenario(self):
         scenarios = "".join(path.read_text() for path in FOLDER.glob("scenarios/*.py"))
@@ -45,7 +46,7 @@ class LanguageTable(unittest.TestCase):
             source = "".join(path.read_text() for path in paths if path.suffix in (".c", ".go", ".py", ".swift"))
             for (feature, _), cell in (item for item in self.cells.items() if item[0][1] == language and item[0][0] != SWIFT_ONLY):
                 names = re.findall(r"`([^`]+)`", cell)
-                self.assertTrue(names or cell == "automatic", f"{feature} in {language} names nothing")
+                self.assertTrue(names or cell in ("automatic", "no"), f"{feature} in {language} names nothing")
                 for name in names:
                     is_used = re.search(rf"(?<!\w){re.escape(name)}(?!\w)", source) or f"{name.replace('.', '_')}=" in scenarios
                     self.assertTrue(is_used, f"{feature} in {language}: the suite does not use {name}")

@@ -118,6 +118,14 @@ class Driver(Process):
     def do(self, *words):
         return self.result(self.begin(*words))
 
+    def error_of(self, *words):
+        """Runs a command, and returns the kind of its error, or None."""
+        try:
+            self.do(*words)
+        except Refusal as refusal:
+            return refusal.kind
+        return None
+
     def close(self):
         """Ends the input, so that the driver closes its client, or its node without leaving. Returns the exit status."""
         self.popen.stdin.close()
@@ -127,6 +135,9 @@ class Driver(Process):
         """The events so far that begin with these words, each without them."""
         with self._arrival:
             return [words[len(start) :] for words in self._words["*"] if tuple(words[: len(start)]) == start]
+
+    def log_count(self, text):
+        return sum(text in " ".join(words) for words in self.events("log"))
 
     def expect_event(self, *start):
         return self._wait(lambda: self.events(*start), f"event {' '.join(start)!r}")[0]

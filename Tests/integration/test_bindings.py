@@ -4,7 +4,6 @@
 BINDINGS is the folder in which scripts/stages/languages.sh has installed the library and built the examples.
 """
 
-import base64
 import os
 import pathlib
 import re
@@ -211,18 +210,21 @@ class CffiTests(Case):
 
     def test_reads_convert_as_in_the_clients(self):
         sys.path.insert(0, str(ROOT / "Tests/conformance"))
-        from scenarios.clients import CONVERSIONS
+        from members import value_of
+        from tables import CONVERSIONS
 
         node = self.start_node()
         formats = {"bool": "?", "int": ">q", "int8": "b", "uint8": "B", "uint64": ">Q"}
-        for kind, value, wanted, result in CONVERSIONS:
+        # C has no read that converts to bytes.
+        for kind, word, wanted, result in (row for row in CONVERSIONS.values() if row.default_kind != "bytes"):
+            value = value_of(kind, word)
             with self.subTest(kind=kind, value=value, wanted=wanted):
                 if kind == "string":
                     data = value.encode()
                 elif kind == "bytes":
-                    data = base64.b64decode(value["base64"])
+                    data = value
                 elif kind == "float64":
-                    data = struct.pack(">d", float(value))
+                    data = struct.pack(">d", value)
                 else:
                     data = struct.pack(formats[kind], value)
                 number = getattr(self.gb, f"GB_VALUE_{kind.upper()}")

@@ -6,44 +6,14 @@ import signal
 import time
 
 from applications import ClientScenario, CuttingProxy, ask, instances
-from members import Refusal, to_word, value_of
+from members import Refusal
+from tables import CONVERSIONS, wrong_conversions
 from tls_support import Authority, client_port
 from support import time_limit
 
 # Its lease outlasts every wait, so an instance cannot go because the lease has ended.
 LONG_HEARTBEAT_MS = 3_600_000
 FOLLOW = ("follow", "flags", "checkout", "prices")
-DEFAULTS = {"bool": (False, True), "int": (-7, -8), "float64": (-7.5, -8.5), "string": ("a", "b")}
-# The stored type and value, the type of the default, and the result. None stands for the default.
-CONVERSIONS = [
-    *(("string", text, "bool", True) for text in ("true", "YES", " On\n", "1")),
-    *(("string", text, "bool", False) for text in ("False", "no", "off", "0")),
-    *(("string", text, "bool", None) for text in ("", "maybe", "t", "2")),
-    ("bool", False, "bool", False),
-    ("int", 0, "bool", False),
-    ("uint8", 1, "bool", True),
-    ("int", 2, "bool", None),
-    ("float64", 1.0, "bool", None),
-    ("int8", -5, "int", -5),
-    ("uint64", 2**63 - 1, "int", 2**63 - 1),
-    ("float64", 3.0, "int", 3),
-    ("float64", 3.5, "int", None),
-    ("float64", "NaN", "int", None),
-    ("bool", True, "int", None),
-    *(("string", text, "int", 42) for text in (" 42 ", "+42", "042")),
-    *(("string", text, "int", None) for text in ("", "4.5", "0x10", "1_000", "\u0664")),
-    ("int", 3, "float64", 3.0),
-    ("bool", True, "float64", None),
-    *(("string", text, "float64", 0.25) for text in (" 0.25 ", "25e-2", ".25")),
-    *(("string", text, "float64", None) for text in ("nan", "inf", "1e999", "0x1p2", "1_0", "1,5")),
-    ("string", " as it is ", "string", " as it is "),
-    ("bytes", {"base64": "w6k="}, "string", "é"),
-    ("bytes", {"base64": "/w=="}, "string", None),
-    ("int", -3, "string", "-3"),
-    ("float64", 2.5, "string", "2.5"),
-    ("float64", 3.0, "string", "3.0"),
-    ("bool", True, "string", "true"),
-]
 
 
 def set_flag(node, key, value="on", **fields):
@@ -188,18 +158,11 @@ class Following(ClientScenario):
 
     def test_a_value_is_converted_or_else_logged_once(self):
         self.start_node()
-        rows = {f"row{number:02}": row for number, row in enumerate(CONVERSIONS)}
-        for key, (kind, value, _, _) in rows.items():
-            set_flag(self.node, key, value, type=kind)
+        for key, row in CONVERSIONS.items():
+            set_flag(self.node, key, row.for_node(), type=row.kind)
         application = self.application()
         application.do(*FOLLOW)
-        wrong = []
-        for key, row in rows.items():
-            _, _, kind, result = row
-            found = tuple(value_of(kind, application.do("convert", kind, key, to_word(default))[0][0]) for default in DEFAULTS[kind])
-            if (found, application.log_count(key)) != ((DEFAULTS[kind], 1) if result is None else ((result, result), 0)):
-                wrong.append(f"{row} gave {found} and {application.log_count(key)} log lines")
-        self.assertFalse(wrong)
+        self.assertEqual(wrong_conversions(application), [])
         self.assertEqual((application.do("convert", "int", "absent", 5), application.log_count("absent")), ([["5"]], 0))
 
     def test_reading_a_flag_takes_no_system_call(self):

@@ -88,6 +88,14 @@ class Starting(ClientScenario):
         self.peer.send(signal.SIGCONT)
         application.expect_followed(True, {"checkout"}, set())
 
+    def test_a_direct_pick_gives_the_local_instance_of_a_cut_off_node(self) -> None:
+        self.peer = self.place.found("peer")
+        self.start_cut_off()
+        offer(self.connect(self.node), 1)
+        # A pick that waited for the sync would outlast the test's patience.
+        application = self.application(Stale="true", Timeout=LONG_MS)
+        self.assertEqual(application.do("pick-directly", "prices"), [["127.0.0.1:1"]])
+
     def test_a_cut_off_node_does_not_replace_a_complete_copy(self) -> None:
         self.start_pair()
         set_flag(self.peer, "checkout")

@@ -3,8 +3,9 @@
 
 import time
 
-from members import Scenario
+from members import Scenario, to_word
 from scenarios.values import extremes
+from tables import refusals
 
 
 class SharedValues(Scenario):
@@ -45,6 +46,15 @@ class SharedValues(Scenario):
         subject.do("shared-delete", "other", "unwatched")
         self.assertEqual(subject.shared_receipt("other", "unwatched"), {"peer": b""})
         self.assertEqual(peer.shared_values("other"), {})
+
+    def test_the_listed_writes_are_refused(self):
+        subject = self.subject()
+        for row in refusals("set_shared", "delete_shared"):
+            name = row["group"], row["key"]
+            words = ("shared-set", *name, "string", to_word(row["value"]), 0) if "value" in row else ("shared-delete", *name)
+            self.assertEqual(subject.error_of(*words), row["error"], row["name"])
+            if "wait" in row and not row["error"]:
+                self.assertEqual(subject.confirm("shared-confirm", *name, row["wait"]), (True, 0, 0), row["name"])
 
     def test_a_value_expires_everywhere_and_not_early(self):
         subject, peer = self.pair()

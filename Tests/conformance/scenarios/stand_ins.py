@@ -4,29 +4,26 @@
 from collections.abc import Callable
 
 from applications import ClientScenario, ask
-from members import Refusal, to_word, value_of
-from scenarios.clients import CONVERSIONS, DEFAULTS, FOLLOW, set_flag
+from members import Refusal, to_word
+from scenarios.clients import FOLLOW, set_flag
 from scenarios.outages import LONG_MS, offer, pick
+from tables import CONVERSIONS, Conversion, wrong_conversions
 
 
 class SharedTests:
     """A subclass provides `subject`, which is the application, and the methods that change and read its surroundings."""
 
     def test_flags_are_set_converted_and_deleted(self) -> None:
-        self.set_value("checkout", "string", "on")
+        self.set_value("checkout", Conversion("string", to_word("on"), "bool", True))
         self.subject.do(*FOLLOW)
         self.assertEqual(self.subject.followed(), (True, {"checkout"}, set()))
         self.assertEqual(self.subject.ages(), [0, 0, 0])
         self.delete_value("checkout")
         self.expect(self.subject.followed, (False, set(), set()))
-        rows = {f"row{number}": row for number, row in enumerate(CONVERSIONS) if row[0] in DEFAULTS and row[1] != "NaN"}
-        for key, (kind, value, _, _) in rows.items():
-            self.set_value(key, kind, value)
-        self.expect(self.subject.followed, (False, set(rows), set()))
-        for key, (_, _, kind, result) in rows.items():
-            for default in DEFAULTS[kind]:
-                [[word]] = self.subject.do("convert", kind, key, to_word(default))
-                self.assertEqual(value_of(kind, word), default if result is None else result, rows[key])
+        for key, row in CONVERSIONS.items():
+            self.set_value(key, row)
+        self.expect(self.subject.followed, (False, set(CONVERSIONS), set()))
+        self.assertEqual(wrong_conversions(self.subject), [])
 
     def test_a_pick_selects_by_health_and_tag(self) -> None:
         self.subject.do(*FOLLOW)
@@ -68,8 +65,8 @@ class BesideANode(SharedTests, ClientScenario):
     def expect(self, read: Callable[[], object], wanted: object) -> None:
         self.subject.until(lambda: read() == wanted, f"gives {wanted}")
 
-    def set_value(self, key: str, kind: str, value: object) -> None:
-        set_flag(self.node, key, value, type=kind)
+    def set_value(self, key: str, row: Conversion) -> None:
+        set_flag(self.node, key, row.for_node(), type=row.kind)
 
     def delete_value(self, key: str) -> None:
         ask(self.node, "shared_delete", group="flags", key=key)
@@ -98,8 +95,8 @@ class OnTheStandIn(SharedTests, ClientScenario):
         """A unit test never has to wait."""
         self.assertEqual(read(), wanted)
 
-    def set_value(self, key: str, kind: str, value: object) -> None:
-        self.subject.do("stand-in-set", "flags", key, kind, to_word(value))
+    def set_value(self, key: str, row: Conversion) -> None:
+        self.subject.do("stand-in-set", "flags", key, row.kind, row.word)
 
     def delete_value(self, key: str) -> None:
         self.subject.do("stand-in-delete", "flags", key)

@@ -4,6 +4,7 @@
  * It has one thread and no timer, so an idle driver costs only what the library costs. */
 #include <goferbroke/goferbroke.h>
 
+#include "client.h"
 #include "services.h"
 #include "words.h"
 
@@ -60,6 +61,7 @@ static const char *error_word(int code)
         {GB_EINVAL, "invalid-argument"},
         {GB_EBUSY, "busy"},
         {GB_EGROUP, "group-size"},
+        {GB_EKEY_SIZE, "key-size"},
         {GB_EVALUE_SIZE, "value-size"},
         {GB_EKEYS, "too-many-keys"},
         {GB_EAGAIN, "not-synced"},
@@ -709,6 +711,10 @@ static void take_events(void)
 
 int main(int argc, char **argv)
 {
+    if (argc > 1 && strcmp(argv[1], "client") == 0) {
+        run_client(argc - 2, argv + 2);
+        return 0;
+    }
     gb_config *config = gb_config_new();
     /* gb_node_start reports the errors of these calls. */
     (void)gb_config_set(config, "DeltaEvents", "false", NULL);

@@ -93,6 +93,12 @@ func (a *application) perform(verb string, word []string, item func(...any)) err
 	case "follow":
 		flag := must(client.Follow(ctx, a.Client, word[0], word[1], false))
 		a.followers.Store(&followers{flag, must(a.FollowGroup(ctx, word[0])), must(a.FollowService(ctx, word[2]))})
+	case "pick-directly":
+		instance, err := a.Pick(ctx, word[0])
+		item(instance.HostPort())
+		return err
+	case "ping":
+		return a.Ping(ctx)
 	case "read":
 		value, err := client.GetShared[string](ctx, a.Client, word[0], word[1])
 		item(value)
@@ -144,16 +150,7 @@ func (f *followers) read(verb string, word []string, item func(...any)) error {
 		item(instance.HostPort(), instance.IsFallback)
 		return err
 	case "convert":
-		switch fallback := parsers[word[0]](word[2]).(type) {
-		case bool:
-			item(follow.Get(f.group, word[1], fallback))
-		case int:
-			item(follow.Get(f.group, word[1], fallback))
-		case float64:
-			item(follow.Get(f.group, word[1], fallback))
-		case string:
-			item(toHex(follow.Get(f.group, word[1], fallback)))
-		}
+		item(convert(f.group, word[0], word[1], word[2]))
 	case "spin":
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()

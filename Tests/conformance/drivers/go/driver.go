@@ -29,6 +29,7 @@ var errorWords = map[goferbroke.Code]string{
 	goferbroke.ErrInvalid:       "invalid-argument",
 	goferbroke.ErrBusy:          "busy",
 	goferbroke.ErrGroup:         "group-size",
+	goferbroke.ErrKeySize:       "key-size",
 	goferbroke.ErrValueSize:     "value-size",
 	goferbroke.ErrTooManyKeys:   "too-many-keys",
 	goferbroke.ErrNotSynced:     "not-synced",
@@ -295,6 +296,8 @@ func perform(verb string, word []string, item func(...any)) error {
 		go reportSharedChanges(must(node.WatchShared(ctx, goferbroke.Selector{KeyGroup: word[0]})))
 	case "shared-flush":
 		return node.SyncShared(ctx)
+	case "follow-group", "follow-service", "convert":
+		return performFollowing(verb, word, item)
 	case "members":
 		for _, member := range must(node.Members()) {
 			item(memberWords(member)...)

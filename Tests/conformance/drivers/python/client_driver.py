@@ -8,7 +8,7 @@ import os
 import sys
 import threading
 
-from driver import PARSERS, LogLines, error_word, released, say, spawn, to_word
+from driver import PARSERS, LogLines, convert, error_word, released, say, spawn, to_word
 
 import goferbroke
 from goferbroke.client import AsyncClient, Client
@@ -74,6 +74,10 @@ class Application:
                 self.flag = finish(client.follow(group, key, False))
                 self.group = finish(client.follow_group(group))
                 self.service = finish(client.follow_service(service))
+            case ["pick-directly", service]:
+                return [[finish(client.pick(service)).host_port]]
+            case ["ping"]:
+                finish(client.ping())
             case ["read", group, key]:
                 return [[finish(client.get_shared(group, key))]]
             case ["write", group, key, value]:
@@ -104,8 +108,8 @@ class Application:
             case ["pick-with", tag, fallback]:
                 instance = self.service.pick(tag=tag, fallback=int(fallback) / 1000)
                 return [[instance.host_port, to_word(instance.is_fallback)]]
-            case ["convert", kind, key, default]:
-                return [[to_word(self.group.get(key, PARSERS.get(kind, int)(default)))]]
+            case ["convert", *fields]:
+                return [[convert(self.group, *fields)]]
             case ["spin", count]:
                 # say() makes several system calls.
                 os.write(1, b"* spinning\n")

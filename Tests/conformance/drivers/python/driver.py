@@ -14,6 +14,7 @@ ERROR_WORDS = {
     "GB_EINVAL": "invalid-argument",
     "GB_EBUSY": "busy",
     "GB_EGROUP": "group-size",
+    "GB_EKEY_SIZE": "key-size",
     "GB_EVALUE_SIZE": "value-size",
     "GB_EKEYS": "too-many-keys",
     "GB_EAGAIN": "not-synced",
@@ -33,6 +34,7 @@ BUFFER = 100_000
 
 output_lock = threading.Lock()
 released = threading.Event()
+followed = {}
 
 
 def say(*words):
@@ -44,6 +46,10 @@ def to_word(value):
     if isinstance(value, str | bytes):
         return (value.encode() if isinstance(value, str) else value).hex()
     return str(value).lower()
+
+
+def convert(group, kind, key, default):
+    return to_word(group.get(key, PARSERS.get(kind, int)(default)))
 
 
 def error_word(error):
@@ -218,6 +224,12 @@ def perform(node, words):
             spawn(report, node.watch_shared(group))
         case ["shared-flush"]:
             node.flush_shared()
+        case ["follow-group", group]:
+            followed["group"] = node.follow_group(group)
+        case ["follow-service", service]:
+            node.follow_service(bytes.fromhex(service).decode())
+        case ["convert", *fields]:
+            return [[convert(followed["group"], *fields)]]
         case [verb, *_] if verb.startswith("service-"):
             return perform_service(node, words)
         case ["members"]:
