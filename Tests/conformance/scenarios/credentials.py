@@ -80,13 +80,16 @@ class Pinging(CredentialScenario):
     languages = ("go", "python", "asyncio", "c")
 
     def test_a_ping_needs_a_valid_token_but_no_rule(self) -> None:
-        scoped = replace(self.folder / "scoped", f"{new_token()} read:service:prices\n")
-        self.start_behind_relay("--client-token-file", str(scoped))
-        application = self.application(Node=self.relay.address, TokenFile=scoped)
-        application.do("ping")
-        self.assertRaisesRegex(Refusal, "no rule", application.do, "read", "flags", "state")
-        unknown = self.application(Node=self.relay.address, TokenFile=replace(self.folder / "unknown", new_token()))
-        self.assertRaisesRegex(Refusal, "token", unknown.do, "ping")
+        line = f"{new_token()} read:service:prices\n"
+        accepted = replace(self.folder / "accepted", line)
+        self.start_behind_relay("--client-token-file", str(accepted))
+        self.subject = self.application(Node=self.relay.address, TokenFile=replace(self.folder / "token", line))
+        self.subject.do("ping")
+        self.assertRaisesRegex(Refusal, "no rule", self.subject.do, "read", "flags", "state")
+        replace(accepted, f"{new_token()} read-only\n")
+        ask(self.node, "reload")
+        self.assert_new_connection_is_refused("token is not valid")
+        self.assertRaisesRegex(Refusal, "token is not valid", self.subject.do, "ping")
 
 
 class CertificateScenario(CredentialScenario):
@@ -127,11 +130,12 @@ class Certificates(CertificateScenario):
             pair.copy(self.folder, "own")
             try:
                 self.start_with_files()
-            except Refusal:
-                self.assertGreater(time.time(), earliest_end, self.subject.text)
+            except (Refusal, AssertionError):
+                if time.time() < earliest_end:
+                    raise
             if time.time() < earliest_end - 0.5:
                 return pair, latest_end
-            self.subject.kill()
+            self.place.processes[-1].kill()
         raise AssertionError("the application did not start within a minute")
 
     def test_a_certificate_is_renewed_before_it_expires(self) -> None:
