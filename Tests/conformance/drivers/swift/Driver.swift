@@ -250,7 +250,7 @@ final class Driver: Sendable {
         let filter: MemberFilter = word.count == 5 && !word[2].isEmpty ? .tag(word[2], word[3]) : .live
         switch verb {
         case "synced":
-            try await self.node.waitUntilSynced(timeout: timeout)
+            try await self.node.requireSynced(timeout: timeout)
             return []
         case "request":
             return [[hex(try await self.node.request(Topic(word[1]), bytes(fromHex: word[2]), to: word[0], timeout: timeout))]]
