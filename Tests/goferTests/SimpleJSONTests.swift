@@ -140,8 +140,8 @@ struct SimpleJSONTests {
             [0x22], [0x5c], [0x80], [0xa2], [0xdc], [0xff], [0x22, 0x23], [0x5c, 0x5d], [0x1f, 0x20], Array("é😀".utf8),
         ]
         for special in (0..<0x20).map({ [UInt8($0)] }) + others {
-            for offset in Array(0..<24) + Array(1_000..<1_008) {
-                let bytes = text(offset) + special + text(Int.random(in: 0..<20, using: &random))
+            for offset in Array(0..<72) + Array(1_020..<1_028) {
+                let bytes = text(offset) + special + text(Int.random(in: 0..<100, using: &random))
                 let label = DeltaLabel(bytes: bytes)
                 let answer = DeltaAnswer(
                     Delta(participant: "n", generation: 1, group: "g", key: label, version: 1, type: .string, bytes: bytes)

@@ -130,7 +130,6 @@ class InstanceTests(ServiceCase):
         self.assert_exit(a.ask("services", "remove", "wbe", "--strict"), 2)
 
     def test_a_strict_change_names_the_dns_servers_that_died_within_their_fallback_or_during_the_wait(self) -> None:
-        self.place.detect_only_crashes()
         a = self.place.found("a", "--service", "web=80", "--service", "api=81", "--service", "db=82")
         fallbacks = {"lasting": "5m", "expired": "1ms", "departed": "5m", "frozen": "0s"}
         servers = {name: self.place.join(name, a, arguments=("--dns", "0", "--dns-fallback", time)) for name, time in fallbacks.items()}

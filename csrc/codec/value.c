@@ -2,6 +2,8 @@
 /* value.c: what the bytes of a value may be, by type. */
 #include "codec/fields.h"
 
+#define STRING_BLOCK_SIZE 128
+
 /* Bytes of a value of `type`; -1 where the type allows any number, -2 where nobody knows it. */
 static int value_fixed_size(uint8_t type)
 {
@@ -46,10 +48,43 @@ static bool value_is_string(gb_slice value)
     return at == value.len || gb_utf8_is_valid(gb_slice_make(value.base + at, value.len - at));
 }
 
+/* It has no branch for each word, so that the compiler can use vectors. */
+static bool is_ascii_block(const uint8_t *block)
+{
+    uint64_t all = 0;
+    for (size_t at = 0; at < STRING_BLOCK_SIZE; at += 8) {
+        uint64_t eight;
+        memcpy(&eight, block + at, 8);
+        all |= eight;
+    }
+    return (all & UINT64_C(0x8080808080808080)) == 0;
+}
+
+/* Decodes only the blocks that have other characters than ASCII. */
+static bool long_value_is_string(gb_slice rest)
+{
+    while (rest.len >= STRING_BLOCK_SIZE) {
+        size_t size = STRING_BLOCK_SIZE;
+        if (!is_ascii_block(rest.base)) {
+            size = gb_utf8_cut(rest, STRING_BLOCK_SIZE);
+            if (!gb_utf8_is_valid(gb_slice_make(rest.base, size))) {
+                return false;
+            }
+        }
+        rest = gb_slice_make(rest.base + size, rest.len - size);
+    }
+    return value_is_string(rest);
+}
+
 gb_err gb_value_check(uint8_t type, gb_slice value)
 {
-    if (value.len > GB_VALUE_SIZE_MAX) {
-        return GB_EVALUE_SIZE;
+    if (value.len >= STRING_BLOCK_SIZE) {
+        if (value.len > GB_VALUE_SIZE_MAX) {
+            return GB_EVALUE_SIZE;
+        }
+        if (type == GB_VALUE_STRING) {
+            return long_value_is_string(value) ? GB_OK : GB_ETYPE;
+        }
     }
     int size = value_fixed_size(type);
     if (size == -2 || (size >= 0 && value.len != (size_t)size)) {

@@ -13,6 +13,15 @@ internal import Logging
 #endif
 
 struct ConsulKeys: Sendable {
+    /// One write of a key.
+    private struct Write: Hashable {
+        let key: DeltaLabel
+        let writer: String
+        let stamp: UInt64
+    }
+
+    private static let largeValueSize = 4 << 10
+    private static let largeChecksumCountMax = 4_096
     static let valueSizeMax = 512 << 10
     /// Begins a value that has flags, so that both change together. The number and a line feed follow. No UTF-8 text begins so.
     private static let flagsMark = [0xff] + Array("flags=".utf8)
@@ -22,6 +31,7 @@ struct ConsulKeys: Sendable {
     private let queries: ConsulQueries
     private let lists: ConsulKeyLists
     private let history = ConsulHistory()
+    private let largeChecksums = Mutex([Write: UInt64]())
 
     init(node: GossipNode, group: DeltaLabel, queries: ConsulQueries) {
         (self.node, self.group, self.queries, self.lists) = (node, group, queries, ConsulKeyLists(waiters: queries.waiters))
@@ -38,7 +48,7 @@ struct ConsulKeys: Sendable {
 
     private func noteState(of key: DeltaLabel) {
         do {
-            try self.history.note(key.bytes) { try self.node.shared.entry(group: self.group, key: key).map(Self.checksum) }
+            try self.history.note(key.bytes) { try self.node.shared.entry(group: self.group, key: key).map(self.checksum) }
         } catch {
             self.node.logger.debug("cannot read a changed consul key", metadata: ["error": "\(error)"])
         }
@@ -69,7 +79,7 @@ struct ConsulKeys: Sendable {
         let keys = try found.filter { read.access.allows(try self.rule(.readValue, $0.bytes)) }.sorted()
         guard let separator = read.separator, !keys.isEmpty || read.prefix.isEmpty else { return try self.values(of: keys, isRaw: false) }
         // As in Consul, a new value wakes the watchers of the names too.
-        let checksums = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0).map(Self.checksum) }
+        let checksums = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0).map(self.checksum) }
         let names = Self.names(keys, after: read.prefix.count, separator: separator)
         return ConsulAnswer(json: names, content: StoredLine.checksum(names.bytes, after: ConsulAnswer.checksum(ofAll: checksums)))
     }
@@ -77,7 +87,7 @@ struct ConsulKeys: Sendable {
     private func values(of keys: [DeltaLabel], isRaw: Bool) throws -> ConsulAnswer {
         let entries = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0) }
         guard let first = entries.first else { return ConsulAnswer(.init(404)) }
-        let content = ConsulAnswer.checksum(ofAll: entries.map(Self.checksum))
+        let content = ConsulAnswer.checksum(ofAll: entries.map(self.checksum))
         if isRaw { return ConsulAnswer(.init(text: Self.content(of: first).value), content: content, stamp: first.stamp) }
         return ConsulAnswer(json: ConsulJSON(list: entries.map(Self.json)), content: content, stamp: entries.map(\.stamp).max())
     }
@@ -127,8 +137,21 @@ struct ConsulKeys: Sendable {
         return (Array(entry.bytes[end...].dropFirst()), flags)
     }
 
+    /// All releases must compute the same checksum, which takes one byte at a time. So a large value is read once for each write.
+    private func checksum(_ entry: SharedEntry) -> UInt64 {
+        guard entry.bytes.count >= Self.largeValueSize else { return Self.computeChecksum(entry) }
+        let write = Write(key: entry.key, writer: entry.writer, stamp: entry.stamp)
+        if let known = self.largeChecksums.withLock({ $0[write] }) { return known }
+        let checksum = Self.computeChecksum(entry)
+        self.largeChecksums.withLock { checksums in
+            if checksums.count >= Self.largeChecksumCountMax { checksums = [:] }
+            checksums[write] = checksum
+        }
+        return checksum
+    }
+
     /// It leaves out the stamp, so that a write that changes nothing wakes no query.
-    private static func checksum(_ entry: SharedEntry) -> UInt64 {
+    private static func computeChecksum(_ entry: SharedEntry) -> UInt64 {
         let (value, flags) = self.content(of: entry)
         let header = Array("\(flags) \(entry.key.bytes.count) ".utf8) + entry.key.bytes
         return StoredLine.checksum(value, after: StoredLine.checksum(header))

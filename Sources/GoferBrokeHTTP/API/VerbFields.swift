@@ -21,6 +21,7 @@ enum VerbFields {
         guard isPost ? request.query.isEmpty : request.body.isEmpty else {
             throw ClientFailure(.badRequest, "GET takes its fields only as query parameters, and POST only as the body")
         }
+        if let message = self.simpleMessage(verb, body: request.body) { return message }
         let contradiction = ClientFailure(.badRequest, "the field \"verb\" differs from the path /v1/\(verb.rawValue); omit it")
         let body = try ClientJSON.utf8(request.body, named: "the body")
         var json = isPost ? Array(body.drop(while: self.isSpace)) : try self.object(query: request.query)
@@ -42,6 +43,12 @@ enum VerbFields {
         // Access was granted for the path, and a body can have the field twice.
         guard message.verb == verb else { throw contradiction }
         return message
+    }
+
+    /// It spares a large value the searches for the encoding and for the field `verb`.
+    private static func simpleMessage(_ verb: ClientVerb, body: [UInt8]) -> (any ServedRequest)? {
+        guard body.first == UInt8(ascii: "{") else { return nil }
+        return Requests.decodeSimple(Array("{\"verb\":\"\(verb.rawValue)\",".utf8) + body.dropFirst())
     }
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0A || byte == 0x0D }

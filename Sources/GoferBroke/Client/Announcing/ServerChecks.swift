@@ -83,11 +83,16 @@ final class ServerChecks: Sendable {
 
     private func repeatedlyRun(_ check: AnnouncedCheck) async {
         var streak = CheckStreak(failures: AnnouncedCheck.failures, successes: 1)
+        var cause = self.failures.read { $0[check] }
         while !Task.isCancelled {
             let next = ContinuousClock.now + check.interval
             switch await self.server.run(check) {
-            case .passed: if streak.add(.healthy) { self.failures.update { $0[check] = nil } }
-            case .failed(let cause): if streak.add(.failing) { self.failures.update { $0[check] = Self.next($0[check], after: cause) } }
+            case .passed:
+                cause = nil
+                if streak.add(.healthy) { self.failures.update { $0[check] = nil } }
+            case .failed(let failure):
+                cause = Self.next(cause, after: failure)
+                if streak.add(.failing) { self.failures.update { $0[check] = cause } }
             case .unknown: break
             }
             try? await Task.sleep(until: next, clock: .continuous)

@@ -75,9 +75,14 @@ extension ClientVerb {
 extension Requests {
     /// Any bytes are safe. With `isQuery`, a boolean or numeric field may be given as a string, because a URL's query has no types.
     package static func decode(_ payload: [UInt8], isQuery: Bool = false) throws(ClientFailure) -> any ServedRequest {
-        if let request = SimpleRequest(payload: payload)?.typed { return request }
+        if let request = self.decodeSimple(payload) { return request }
         let decoder = try RequestDecoder(payload: payload, isQuery: isQuery)
         return try decoder.request(decoder.verb.requestType)
+    }
+
+    /// Nil unless it is a valid request about a value, in a common form. That takes one pass over the bytes.
+    package static func decodeSimple(_ payload: [UInt8]) -> (any ServedRequest)? {
+        SimpleRequest(payload: payload)?.typed
     }
 }
 

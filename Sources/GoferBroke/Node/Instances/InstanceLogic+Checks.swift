@@ -14,6 +14,8 @@ struct CheckState: Sendable {
     var result: HealthReport?
     /// Of the last result that this state has given to the catalog, which decides whether that changes the instance.
     var wasPublishedAsTimedOut: Bool?
+    /// Whether a failure since its last pass was no timeout. Later timeouts then count as errors.
+    var hasHadError = false
     /// Whether its latest run in this process did not fail.
     var isVerified = false
     /// Nil unless it fails and has a time limit for that.
@@ -104,6 +106,9 @@ extension InstanceLogic {
 
     mutating func record(_ result: HealthReport, of probe: Probe.Key) {
         guard self.phase == .running, var entry = self.checked[probe.id], entry.probing == .running(probe.run) else { return }
+        var result = result
+        result.isTimedOut = result.isTimedOut && !entry.checks[probe.index].hasHadError
+        entry.checks[probe.index].hasHadError = result.health == .failing && !result.isTimedOut
         let isDecisive = entry.checks[probe.index].streak.add(result.health)
         entry.checks[probe.index].isVerified = result.health.isOffered
         if isDecisive { entry.checks[probe.index].result = result }

@@ -4,7 +4,7 @@
 /// Keeps one ``WatchTable`` in step with the core.
 final class WatchFeed: Sendable {
     /// The state for sending a change directly to a watcher's client, without waking the watcher's task.
-    private struct Shortcut {
+    private struct Shortcut: Identifiable {
         let id: UInt64
         let stream: ClientStream
         /// Whether the task has sent everything that it took, and waits for its bell.
@@ -19,6 +19,7 @@ final class WatchFeed: Sendable {
     private struct State {
         var table: WatchTable
         var bells: [UInt64: Mailbox<Bell>] = [:]
+        /// In the order of their ids.
         var shortcuts: [Shortcut] = []
         var lastID: UInt64 = 0
         var isFinished = false
@@ -58,17 +59,14 @@ final class WatchFeed: Sendable {
     /// Returns nil if the node is closed.
     func take(_ id: UInt64) -> WatchTable.Step? {
         let (step, bells) = self.state.withLock { state -> (WatchTable.Step?, [UInt64: Mailbox<Bell>]) in
-            let index = state.shortcuts.firstIndex { $0.id == id }
+            let index = state.shortcuts.index(of: id)
             if let index, let change = state.shortcuts[index].unsent.take() { return (.change(change), [:]) }
-            var hasRead = false
-            let step = try? state.table.take(id) { key throws(GoferBrokeError) in
-                hasRead = true
-                return try self.read(key)
-            }
+            let changeCount = state.table.changeCount
+            let step = try? state.table.take(id, read: self.read)
             if let index {
                 state.shortcuts[index].isWaiting = if case .caughtUp? = step { true } else { false }
             }
-            return (step, hasRead ? state.bells : [:])
+            return (step, state.table.changeCount != changeCount ? state.bells : [:])
         }
         // The read may have found a change whose event is still on its way. The table ignores that event, so wake the others now.
         Self.ring(bells)
@@ -77,7 +75,7 @@ final class WatchFeed: Sendable {
 
     func stopWaiting(_ id: UInt64) {
         self.state.withLock { state in
-            if let index = state.shortcuts.firstIndex(where: { $0.id == id }) { state.shortcuts[index].isWaiting = false }
+            if let index = state.shortcuts.index(of: id) { state.shortcuts[index].isWaiting = false }
         }
     }
 

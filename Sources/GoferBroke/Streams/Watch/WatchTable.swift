@@ -6,7 +6,7 @@
 // from the core when they are sent.
 
 /// The progress of one watcher.
-private struct Cursor: Sendable {
+private struct Cursor: Sendable, Identifiable {
     /// A watcher with more pending keys than this gets them in slot order and not in the order of their changes.
     private static let queueMax = 8_192
 
@@ -61,7 +61,10 @@ struct WatchTable: Sendable {
 
     private let lane: DeltaLane
     private(set) var keys = KeyTable()
+    /// In the order of their ids.
     private var cursors: [Cursor] = []
+    /// It grows with each change that watchers may have to receive.
+    private(set) var changeCount = 0
     /// The values of the latest changes. The core may already hold a newer value, and a watcher that keeps up should see each one.
     private var recent: [Int: Delta] = [:]
     private var recentBytes = 0
@@ -80,7 +83,7 @@ struct WatchTable: Sendable {
         for slot in self.keys.slots where self.keys[slot].state.hasValue {
             cursor.mark(slot)
         }
-        self.cursors.append(cursor)
+        self.cursors.insert(cursor, at: self.cursors.place(of: id))
     }
 
     /// Call it before a new watcher takes its first change.
@@ -93,7 +96,7 @@ struct WatchTable: Sendable {
     }
 
     mutating func removeCursor(_ id: UInt64) {
-        guard let index = self.cursors.firstIndex(where: { $0.id == id }) else { return }
+        guard let index = self.cursors.index(of: id) else { return }
         let pending = self.cursors.remove(at: index).pending
         var start = 0
         while let slot = pending.first(from: start) {
@@ -103,11 +106,11 @@ struct WatchTable: Sendable {
     }
 
     func hasPending(_ id: UInt64) -> Bool {
-        self.cursors.contains { $0.id == id && !$0.pending.isEmpty }
+        self.cursors.index(of: id).map { !self.cursors[$0].pending.isEmpty } ?? false
     }
 
     mutating func take(_ id: UInt64, read: Read) throws(GoferBrokeError) -> Step {
-        guard let index = self.cursors.firstIndex(where: { $0.id == id }), let slot = self.cursors[index].nextSlot() else {
+        guard let index = self.cursors.index(of: id), let slot = self.cursors[index].nextSlot() else {
             return .caughtUp
         }
         let key = self.keys.key(at: slot)
@@ -177,6 +180,7 @@ struct WatchTable: Sendable {
         entry.state = .set
         self.keys[slot] = entry
         self.dropRecent(slot)
+        self.changeCount += 1
         for index in self.cursors.indices {
             self.cursors[index].mark(slot)
         }
@@ -187,6 +191,7 @@ struct WatchTable: Sendable {
         guard self.keys[slot].state.hasValue else { return }
         self.keys[slot].state = .deleted
         self.dropRecent(slot)
+        self.changeCount += 1
         for index in self.cursors.indices {
             if self.cursors[index].delivered.contains(slot) {
                 self.cursors[index].mark(slot)
@@ -220,5 +225,23 @@ struct WatchTable: Sendable {
 
     private static func size(_ delta: Delta) -> Int {
         Self.deltaOverhead + delta.key.bytes.count + delta.bytes.count
+    }
+}
+
+/// For arrays in the order of their ids. With a linear search, a change would cost the square of the number of watchers.
+extension Array where Element: Identifiable<UInt64> {
+    /// The index that an element with this id has, or would get.
+    fileprivate func place(of id: UInt64) -> Int {
+        var (low, high) = (0, self.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle].id < id { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
+    func index(of id: UInt64) -> Int? {
+        let place = self.place(of: id)
+        return place < self.count && self[place].id == id ? place : nil
     }
 }

@@ -44,7 +44,7 @@ GB_TEST(value, a_string_is_utf8_and_bytes_are_anything)
 /* A wrong byte, and a character, at every place of strings of every length. */
 GB_TEST(value, a_string_is_looked_at_to_its_last_byte)
 {
-    uint8_t bytes[40];
+    uint8_t bytes[270]; /* two blocks and a rest */
     for (size_t len = 0; len <= sizeof bytes; len++) {
         memset(bytes, 'a', sizeof bytes);
         expect_ok(gb_value_check(GB_VALUE_STRING, gb_slice_make(bytes, len)));

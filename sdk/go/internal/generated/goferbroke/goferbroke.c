@@ -23667,10 +23667,14 @@ gb_err gb_tunnel_decode(gb_slice payload, gb_tunnel_message *out)
 #pragma pop_macro("DIAL_BACK_RELAY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("STRING_BLOCK_SIZE")
+#undef STRING_BLOCK_SIZE
 #line 1 "csrc/codec/value.c"
 
 
 
+
+#define STRING_BLOCK_SIZE 128
 
 
 static int value_fixed_size__value(uint8_t type)
@@ -23716,10 +23720,43 @@ static bool value_is_string__value(gb_slice value)
     return at == value.len || gb_utf8_is_valid(gb_slice_make(value.base + at, value.len - at));
 }
 
+
+static bool is_ascii_block__value(const uint8_t *block)
+{
+    uint64_t all = 0;
+    for (size_t at = 0; at < STRING_BLOCK_SIZE; at += 8) {
+        uint64_t eight;
+        memcpy(&eight, block + at, 8);
+        all |= eight;
+    }
+    return (all & UINT64_C(0x8080808080808080)) == 0;
+}
+
+
+static bool long_value_is_string__value(gb_slice rest)
+{
+    while (rest.len >= STRING_BLOCK_SIZE) {
+        size_t size = STRING_BLOCK_SIZE;
+        if (!is_ascii_block__value(rest.base)) {
+            size = gb_utf8_cut(rest, STRING_BLOCK_SIZE);
+            if (!gb_utf8_is_valid(gb_slice_make(rest.base, size))) {
+                return false;
+            }
+        }
+        rest = gb_slice_make(rest.base + size, rest.len - size);
+    }
+    return value_is_string__value(rest);
+}
+
 gb_err gb_value_check(uint8_t type, gb_slice value)
 {
-    if (value.len > GB_VALUE_SIZE_MAX) {
-        return GB_EVALUE_SIZE;
+    if (value.len >= STRING_BLOCK_SIZE) {
+        if (value.len > GB_VALUE_SIZE_MAX) {
+            return GB_EVALUE_SIZE;
+        }
+        if (type == GB_VALUE_STRING) {
+            return long_value_is_string__value(value) ? GB_OK : GB_ETYPE;
+        }
     }
     int size = value_fixed_size__value(type);
     if (size == -2 || (size >= 0 && value.len != (size_t)size)) {
@@ -23733,6 +23770,7 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
     }
     return GB_OK;
 }
+#pragma pop_macro("STRING_BLOCK_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/detector/actions.c"
