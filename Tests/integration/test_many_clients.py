@@ -45,6 +45,25 @@ class ManyClients(Case):
         for client, request in watches:
             self.assertEqual(client.item(request)["value"], "on")
 
+    def test_many_watchers_of_own_values_get_each_change_in_order_beside_one_that_reads_nothing(self) -> None:
+        node = self.place.found("n1")
+        writer, stalled, *clients = (self.connect(node) for _ in range(42))
+        watch = {"verb": "watch", "group": "g", "mark_synced": True}
+        stalled.send(watch)
+        watches = [(client, client.send(watch)) for client in clients]
+        for client, request in watches:
+            self.assertEqual(client.item(request)["event"], "synced")
+        for turn in range(12):
+            # More than one round sends, and values that only a watcher's own task sends.
+            values = [(f"{key}", f"{turn}" * (30_000 if key == turn else 1)) for key in range(20 if turn % 2 else 3)]
+            for request in [writer.send({"verb": "set", "group": "g", "key": key, "value": value}) for key, value in values]:
+                writer.answer(request)
+            for client, request in watches:
+                self.assertEqual([(item["key"], item["value"]) for item in (client.item(request) for _ in values)], values)
+            writer.ask(verb="delete", group="g", key="0")
+            for client, request in watches:
+                self.assertEqual(client.item(request)["event"], "deleted")
+
     def test_a_full_node_gives_the_reason_and_admits_the_operator(self) -> None:
         node = self.place.found("n1", "--client-port", "0", "--config", self.place.file("node.conf", "MaxClients = 3\n"))
         for _ in range(3):

@@ -13,8 +13,19 @@ final class WatchFeed: Sendable {
         var unsent: DeltaChange?
     }
 
-    /// With more watchers than this, their tasks do the sending.
+    /// The JSON of the values that one round has sent.
+    private typealias Payloads = [Write: [UInt8]]
+
+    private struct Write: Hashable {
+        let owner: String
+        let generation: UInt64
+        let version: UInt64
+    }
+
+    /// With more watchers than this, the feed's task does the sending, and not the loop.
     private static let forwardCountMax = 16
+    /// The most changes that this task sends to one watcher in a round. The watcher's own task sends the rest.
+    private static let roundLengthMax = 16
 
     private struct State {
         var table: WatchTable
@@ -30,6 +41,7 @@ final class WatchFeed: Sendable {
     /// The core is read under this lock, so that a read and an event are applied in the order in which they happened.
     private let state: Mutex<State>
     private let scanRequests = Mailbox(Bell())
+    private let sendRequests = Mailbox(Bell())
 
     init(_ filter: ChangeFilter, handle: NodeHandle) {
         self.filter = filter
@@ -91,14 +103,7 @@ final class WatchFeed: Sendable {
             }
             state.table.apply(news)
             for index in state.shortcuts.indices where state.shortcuts[index].isWaiting {
-                let shortcut = state.shortcuts[index]
-                guard case .change(let change)? = try? state.table.take(shortcut.id, read: self.read) else { continue }
-                do {
-                    let (link, requestID) = (shortcut.stream.link, shortcut.stream.requestID)
-                    try self.handle.sendToClient(link: link, requestID: requestID, payload: change.watchJSON, isLast: false)
-                } catch {
-                    state.shortcuts[index] = Shortcut(id: shortcut.id, stream: shortcut.stream, unsent: change)
-                }
+                self.sendNext(to: index, in: &state) { $0.watchJSON }
             }
             guard state.shortcuts.count(where: \.isWaiting) < state.bells.count else { return [:] }
             var behind = state.bells
@@ -117,11 +122,55 @@ final class WatchFeed: Sendable {
             body(&state.table)
             return state.bells
         }
-        Self.ring(bells)
+        guard bells.count > Self.forwardCountMax else { return Self.ring(bells) }
+        self.sendRequests.update { $0.ring() }
+    }
+
+    /// Sends changes to the watchers that have caught up, because waking a task for each would cost far more. The others are woken.
+    func sendOnRequest() async {
+        while await self.sendRequests.next() != nil {
+            var payloads = Payloads()
+            // The lock is taken for each watcher, because the event thread needs it too.
+            for (id, bell) in self.state.withLock({ $0.bells })
+            where !self.state.withLock({ self.catchUp(id, in: &$0, payloads: &payloads) }) {
+                bell.update { $0.ring() }
+            }
+        }
+    }
+
+    /// Returns whether the watcher's task has nothing to do.
+    private func catchUp(_ id: UInt64, in state: inout State, payloads: inout Payloads) -> Bool {
+        guard let index = state.shortcuts.index(of: id) else { return false }
+        for _ in 0..<Self.roundLengthMax where state.shortcuts[index].isWaiting {
+            guard state.table.hasPending(id) else { return true }
+            self.sendNext(to: index, in: &state) { change in
+                guard let delta = change.delta else { return change.watchJSON }
+                guard delta.bytes.count <= ClientFastPath.valueSizeMax else { return nil }
+                let write = Write(owner: delta.participant, generation: delta.generation, version: delta.version)
+                if let known = payloads[write] { return known }
+                if payloads.count >= 4 * Self.roundLengthMax { payloads = [:] }
+                let payload = change.watchJSON
+                payloads[write] = payload
+                return payload
+            }
+        }
+        state.shortcuts[index].isWaiting = false
+        return false
+    }
+
+    /// The change is left to the watcher's task if `payload` is nil, or the connection has no room.
+    private func sendNext(to index: Int, in state: inout State, payload: (DeltaChange) -> [UInt8]?) {
+        let shortcut = state.shortcuts[index]
+        guard case .change(let change)? = try? state.table.take(shortcut.id, read: self.read) else { return }
+        let sent: Void? = payload(change).flatMap {
+            try? self.handle.sendToClient(link: shortcut.stream.link, requestID: shortcut.stream.requestID, payload: $0, isLast: false)
+        }
+        if sent == nil { state.shortcuts[index] = Shortcut(id: shortcut.id, stream: shortcut.stream, unsent: change) }
     }
 
     func finish() {
         self.scanRequests.finish()
+        self.sendRequests.finish()
         let bells = self.state.withLock { state in
             state.isFinished = true
             return state.bells

@@ -114,6 +114,7 @@ final class WatchFeeds: Sendable {
         // The scan follows the subscription, so that no change falls between them.
         feed.requestScan()
         Task { [node = WeakNode(node)] in await feed.scanOnRequest(node) }
+        Task { await feed.sendOnRequest() }
         return Shared(feed: feed, subscription: Subscription(id, of: node.hub))
     }
 }
