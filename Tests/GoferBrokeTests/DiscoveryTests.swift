@@ -42,7 +42,7 @@ import Testing
         try await withCluster(of: 1) { cluster in
             let node = try self.node(.file(self.path), cluster: cluster.name)
             try await eventually("the missing file is reported") { node.problems.contains { $0.code == .discoveryFailed } }
-            #expect(!node.seedKeeper.state.withLock { $0.isJoined })
+            #expect(!node.seedKeeper.isJoined)
 
             let seed = Endpoint(host: "127.0.0.1", port: cluster.nodes[0].port)
             try "\(seed)\n".write(toFile: self.path, atomically: true, encoding: .utf8)

@@ -68,7 +68,7 @@ struct KeyConsumerTests {
         String(describing: NodeSettings(cluster: .init(cluster), node: .init(node), warnings: []).seeds)
     }
     private static let founding: Consumer = { _, node in
-        var state = SeedKeeper.State(seeds: [])
+        var state = SeedState(seeds: [])
         return String(state.beginsCluster(isSeed: node.isSeed))
     }
     /// What ``ScriptHandlers`` reads. Tests/integration/test_handlers.py shows the effect of each key.

@@ -5,16 +5,6 @@ internal import GoferBrokeConfiguration
 internal import Logging
 
 extension SeedKeeper {
-    /// What is known about one seed source.
-    struct Discovery {
-        let source: SeedSource
-        /// The last good list.
-        var addresses: [Endpoint] = []
-        var wasTried = false
-        var failure: DiscoveryFailure?
-        var task: Task<Void, Never>?
-    }
-
     func setSeedSources(_ sources: [SeedSource]) throws(GoferBrokeError) {
         var node = NodeConfiguration()
         node.seedSources = sources
@@ -24,11 +14,7 @@ extension SeedKeeper {
             throw GoferBrokeError(error, operation: "set the seed sources")
         }
         guard !self.lifetime.hasStopped else { throw .closed("set the seed sources") }
-        let removed = self.state.withLock { state in
-            let before = state.discoveries
-            state.discoveries = Self.discoveries(for: sources, keeping: before)
-            return before.filter { !sources.contains($0.source) }
-        }
+        let removed = self.state.withLock { $0.replaceSources(with: sources) }
         for discovery in removed {
             discovery.task?.cancel()
             self.handle.setProblem(.discoveryFailed, subject: discovery.source.description, detail: nil)
@@ -39,12 +25,6 @@ extension SeedKeeper {
         if !removed.isEmpty {
             try self.handOnSeeds()
             try self.joinIfSeeded()
-        }
-    }
-
-    static func discoveries(for sources: [SeedSource], keeping known: [Discovery] = []) -> [Discovery] {
-        var seen = Set<SeedSource>()
-        return sources.filter { seen.insert($0).inserted }.map { source in known.first { $0.source == source } ?? Discovery(source: source)
         }
     }
 
@@ -61,33 +41,6 @@ extension SeedKeeper {
         for task in tasks {
             self.lifetime.keep(task)
         }
-    }
-
-    /// Gives the core the node's seeds, followed by those of the provider and the sources, up to the limit.
-    func handOnSeeds(_ change: NodeHandle.SeedChange = .refresh) throws(GoferBrokeError) {
-        try self.handingOnSeeds.withLock { _ throws(GoferBrokeError) in
-            let seeds = self.state.withLock { state -> [Endpoint]? in
-                // Founding needs an empty list, and the seeds are handed on again afterwards.
-                guard !state.isFoundingCluster else { return nil }
-                var seen = Set(state.seeds)
-                let found = (state.provided + state.discoveries.flatMap(\.addresses)).filter { seen.insert($0).inserted }
-                return state.seeds + found
-            }
-            if let seeds { try self.handle.setSeeds(Array(seeds.prefix(NodeConfiguration.seedCountMax)), change) }
-        }
-    }
-
-    /// Joins, unless the node still needs an address from its sources. Joining without seeds would start a new cluster.
-    func joinIfSeeded() throws(GoferBrokeError) {
-        let isReady = self.state.withLock { state in
-            if state.discoveries.isEmpty || !state.seeds.isEmpty || !state.provided.isEmpty { return true }
-            if state.discoveries.contains(where: { !$0.addresses.isEmpty }) { return true }
-            return self.nodeConfiguration.isSeed && !state.awaitsProvider && state.discoveries.allSatisfy(\.wasTried)
-        }
-        guard isReady else { return }
-        // Another source may have stored its addresses and not handed them on yet.
-        if self.state.withLock({ $0.discoveries.contains { !$0.addresses.isEmpty } }) { try self.handOnSeeds() }
-        try self.handle.join()
     }
 
     /// Reads a file every second. Runs a command with pauses that grow to 30 s while the node is alone, and every 5 minutes otherwise.
@@ -111,31 +64,21 @@ extension SeedKeeper {
     }
 
     private func take(_ result: Result<[Endpoint], DiscoveryFailure>, from source: SeedSource) {
-        let change = self.state.withLock { state -> (before: Discovery, after: Discovery)? in
-            guard let index = state.discoveries.firstIndex(where: { $0.source == source }) else { return nil }
-            let before = state.discoveries[index]
-            state.discoveries[index].wasTried = true
-            switch result {
-            case .success(let addresses):
-                state.discoveries[index].addresses = addresses
-                state.discoveries[index].failure = nil
-            case .failure(let failure):
-                state.discoveries[index].failure = failure
-            }
-            return (before, state.discoveries[index])
+        guard let before = self.state.withLock({ $0.record(result, of: source) }) else { return }
+        // An error of the core means that the node is closing.
+        switch result {
+        case .success(let addresses):
+            self.handle.setProblem(.discoveryFailed, subject: source.description, detail: nil)
+            let hasChanged = addresses != before.addresses
+            if hasChanged { self.logger.info("discovered seeds", metadata: ["source": "\(source.label)", "count": "\(addresses.count)"]) }
+            if hasChanged || before.lookup == .pending { try? self.joinIfSeeded() }
+        case .failure(let failure):
+            let detail = "\(source.label): \(failure.reason)"
+            self.handle.setProblem(.discoveryFailed, subject: source.description, detail: detail)
+            if !self.state.withLock({ $0.hasDiscoveredSeeds }) { self.handle.noteJoining(failure: detail) }
+            if before.lookup == .pending { try? self.joinIfSeeded() }
+            // A restarted node can still find its cluster through the addresses in its data directory.
+            try? self.handle.joinStored()
         }
-        guard let (before, after) = change else { return }
-        let detail = after.failure.map { "\(source.label): \($0.reason)" }
-        self.handle.setProblem(.discoveryFailed, subject: source.description, detail: detail)
-        if let detail, self.state.withLock({ $0.discoveries.allSatisfy(\.addresses.isEmpty) }) {
-            self.handle.noteJoining(failure: detail)
-        }
-        if after.addresses != before.addresses {
-            self.logger.info("discovered seeds", metadata: ["source": "\(source.label)", "count": "\(after.addresses.count)"])
-        }
-        // An error means that the node is closing.
-        if after.addresses != before.addresses || !before.wasTried { try? self.joinIfSeeded() }
-        // A restarted node can still find its cluster through the addresses in its data directory.
-        if after.failure != nil { try? self.handle.joinStored() }
     }
 }
