@@ -45,6 +45,8 @@ import Testing
 
         #expect(try repeatRemoval("api", "web") == ["a", "w"])
         #expect(bench["a"] == nil)
+        try bench.send(.command(.add([ServiceRegistration("db", port: 1, id: "a")])))
+        #expect(throws: GoferBrokeError.self, "its id is in use again") { try repeatRemoval("api") }
         try bench.pass(RecentRemovals.lifetime)
         #expect(throws: GoferBrokeError.self) { try repeatRemoval("web") }
     }

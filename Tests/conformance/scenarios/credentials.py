@@ -177,6 +177,11 @@ class Certificates(CertificateScenario):
         replace(self.own_crl, self.own_crl.read_text()[:200])
         self.assert_new_connection_is_refused(self.own_crl.name)
 
+    def test_a_removed_ca_does_not_return_because_the_revocation_list_is_still_its(self) -> None:
+        self.start_with_files()
+        replace(self.own_ca, Authority(self.folder, "New CA").certificate)
+        self.assert_new_connection_is_refused("")
+
 
 class HalfReplacedFiles(CertificateScenario):
     # C's client makes one connection, so it has no earlier files to keep.

@@ -224,7 +224,8 @@ func connect(ctx context.Context, network, address string, o Options) (*Client, 
 func (c *Client) handshake(address string) error {
 	if c.options.TLS != nil {
 		secured := tls.Client(c.socket, tlsFor(c.options.TLS, address))
-		if err := secured.Handshake(); err != nil {
+		ctx := context.WithValue(context.Background(), certificatesKey{}, c.options.TLS.Certificates)
+		if err := secured.HandshakeContext(ctx); err != nil {
 			return wrap(ErrTLS, "the TLS handshake with "+address+" failed", err)
 		}
 		c.conn = secured

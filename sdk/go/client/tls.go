@@ -35,8 +35,8 @@ type TLSFiles struct {
 // identity, and not against the host that was dialled. Errors match ErrTLS.
 //
 // Each connection reads the files again, so a renewal needs no restart. While the CA file is unusable, or the
-// certificate and its key are, their last good content is used. The renewal is in GetClientCertificate, so clear
-// that if you give a clone of the configuration other Certificates.
+// certificate and its key are, their last good content is used. Certificates keeps the first pair; other pairs
+// that you put there are used as they are.
 func LoadTLS(files TLSFiles) (*tls.Config, error) {
 	if files.Logger == nil {
 		files.Logger = log.Default()
@@ -80,7 +80,11 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 		config.Certificates = []tls.Certificate{loaded}
 		config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			// The program may have replaced Certificates, which Go ignores beside this function.
-			for _, pair := range config.Certificates {
+			given, isDialled := request.Context().Value(certificatesKey{}).([]tls.Certificate)
+			if !isDialled {
+				given = config.Certificates
+			}
+			for _, pair := range given {
 				if len(pair.Certificate) > 0 && bytes.Equal(pair.Certificate[0], loaded.Certificate[0]) {
 					pair = pairs.current()
 				}
@@ -93,6 +97,9 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 	}
 	return config, nil
 }
+
+// certificatesKey finds, in a handshake's context, the Certificates of the configuration in use, which may be a clone.
+type certificatesKey struct{}
 
 // trust is the content of a CA file.
 type trust struct {

@@ -104,6 +104,7 @@ func TestEachConnectionUsesTheLastGoodFiles(t *testing.T) {
 	check(t, err)
 	config, err = LoadTLS(TLSFiles{CA: p.path("old/ca.crt"), Cert: p.path("new/app.crt"), Key: p.path("new/app.key")})
 	check(t, err)
+	config = config.Clone()
 	config.Certificates = []tls.Certificate{own}
 	expect("old", 4)
 }

@@ -43,7 +43,7 @@ final class RenewedCredentials: Sendable {
     /// If none can be used, it returns the given ones, so that the connection's error names the file.
     func current() -> SecurityOptions {
         guard let fresh = self.readFiles() else { return self.given }
-        if fresh.isUsableByClient {
+        if Self.isUsable(fresh) {
             self.state.withLock { $0 = State(lastGood: fresh) }
             return fresh
         }
@@ -51,11 +51,18 @@ final class RenewedCredentials: Sendable {
         for part in [Self.identity, Self.trust, Self.identity + Self.trust] {
             var mixed = fresh
             for source in part { mixed[keyPath: source] = lastGood[keyPath: source] }
-            guard mixed.isUsableByClient else { continue }
+            guard Self.isUsable(mixed) else { continue }
             self.keep(mixed, insteadOf: part)
             return mixed
         }
         return self.given
+    }
+
+    /// The revocation list is left to the connection. One that fits only a removed CA must not bring that CA back.
+    private static func isUsable(_ credentials: SecurityOptions) -> Bool {
+        var credentials = credentials
+        credentials.crl = nil
+        return credentials.isUsableByClient
     }
 
     private func keep(_ credentials: SecurityOptions, insteadOf part: Part) {

@@ -67,9 +67,11 @@ extension InstanceLogic {
         var earlier: [InstanceID: ServiceInstance] = [:]
         for name in names {
             let removed = self.removals.instances(named: name, now: self.now)
-            if removed.isEmpty || Self.candidates(for: name).contains(where: self.isInUse) { others.append(name) }
-            // An id that another service has taken stays offered, so no DNS server could confirm its end.
-            for instance in removed where self.catalog.instance(instance.key) == nil { earlier[instance.key] = instance }
+            let absent = removed.filter { self.catalog.instance($0.key) == nil }
+            // An id that another service has taken stays offered, so no DNS server could confirm its end. The name is then unknown.
+            let isRepeatable = !removed.isEmpty && absent.count == removed.count
+            if !isRepeatable || Self.candidates(for: name).contains(where: self.isInUse) { others.append(name) }
+            for instance in absent { earlier[instance.key] = instance }
         }
         var outcome = try self.remove(others)
         let repeated = earlier.values.sorted { $0.key < $1.key }
