@@ -4,8 +4,8 @@
 #include <goferbroke/flat.h>
 
 #include "node/commands.h"
+#include "node/members.h"
 #include "node/node.h"
-#include "node/turn.h"
 #include "platform/alloc.h"
 #include "state/record.h"
 

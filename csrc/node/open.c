@@ -12,6 +12,7 @@
 #include "node/conn_owner.h"
 #include "node/detection.h"
 #include "node/inspection.h"
+#include "node/members.h"
 #include "node/metrics.h"
 #include "node/own_changes.h"
 #include "node/persist.h"

@@ -4,7 +4,7 @@
 
 #include "node/calls.h"
 #include "node/commands.h"
-#include "node/turn.h"
+#include "node/members.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
 #include "runtime/handoff/key_index.h"
@@ -331,55 +331,6 @@ gb_err gb_bridge_read_page(gb_node *node, gb_slice name, gb_lane lane, gb_bridge
         .user = &page,
     };
     return lane_read_run(&read, node, name, lane, NULL);
-}
-
-static gb_member_list *acquire_members(gb_node *node)
-{
-    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    gb_member_list *members = gb_member_list_ref(atomic_load(&node->members));
-    gb_epoch_exit(section);
-    return members;
-}
-
-void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member), void *user)
-{
-    GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return;
-    }
-    gb_member_list *members = acquire_members(node);
-    const gb_member *member;
-    for (uint32_t at = 0; (member = gb_member_list_next(members, &at)) != NULL;) {
-        if (!visit(user, member)) {
-            break;
-        }
-    }
-    gb_member_list_release(node->allocator, members);
-}
-
-gb_err gb_node_member(gb_node *node, gb_slice name,
-                      void (*visit)(void *user, const gb_member *member), void *user)
-{
-    GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return GB_ECLOSED;
-    }
-    gb_member_list *members = acquire_members(node);
-    const gb_member *member = gb_member_list_find(members, name);
-    gb_err err = member == NULL ? GB_EUNKNOWN_NODE : GB_OK;
-    if (err == GB_OK) {
-        visit(user, member);
-    }
-    gb_member_list_release(node->allocator, members);
-    return err;
-}
-
-uint32_t gb_bridge_alive_count(gb_node *node)
-{
-    gb_member_list *members = acquire_members(node);
-    uint32_t count = members->alive_count;
-    gb_member_list_release(node->allocator, members);
-    return count;
 }
 
 void gb_node_read_stats(gb_node *node, gb_engine_stats *out)

@@ -17,6 +17,7 @@
 #include "node/footprint.h"
 #include "node/hook.h"
 #include "node/inspection.h"
+#include "node/members.h"
 #include "node/metrics.h"
 #include "node/own_changes.h"
 #include "node/persist.h"
@@ -82,45 +83,6 @@ static void report_own_seeds(gb_node *node, const gb_command *command, gb_time_u
                                 .port = own[i].port};
         gb_node_notify(node, &event);
     }
-}
-
-static gb_err replace_members(gb_node *node)
-{
-    gb_member_list *members;
-    gb_err err = gb_member_list_open(node->allocator, node->engine, atomic_load(&node->members),
-                                     gb_member_network_type, &members);
-    if (err != GB_OK) {
-        return err;
-    }
-    gb_member_list *before = atomic_exchange(&node->members, members);
-    if (before != NULL) {
-        gb_epoch_retire(&node->epoch, gb_member_list_release, before);
-    }
-    return GB_OK;
-}
-
-/* A participant's values can arrive before the record that makes it a member. */
-static bool has_unlisted_values(const gb_node *node)
-{
-    for (uint32_t slot = 0; slot < gb_map_slot_end(node->map); slot++) {
-        const gb_participant *participant = gb_map_at(node->map, slot);
-        gb_member member;
-        if (participant != NULL && gb_map_version(participant, GB_LANE_USER) > 0 &&
-            !gb_engine_member_in(node->engine, slot, &member)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now)
-{
-    (void)unused;
-    (void)now;
-    /* A host that watches no values cannot miss any. */
-    node->has_unlisted_values =
-        node->is_watching && (node->has_unlisted_values || has_unlisted_values(node));
-    return replace_members(node);
 }
 
 static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now)
@@ -545,11 +507,6 @@ static void node_publish_stats(gb_node *node, gb_time_us now)
     (void)pthread_mutex_unlock(&node->stats_mutex);
     node->is_stats_dirty = false;
     node->stats_at = now;
-}
-
-void gb_node_publish_members(gb_node *node)
-{
-    node->is_members_dirty = replace_members(node) != GB_OK;
 }
 
 static void node_set_timer(gb_node *node, gb_time_us now)

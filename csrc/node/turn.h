@@ -11,9 +11,5 @@ void gb_node_process(gb_loop_task *task);
 void gb_node_flush(gb_loop_task *task);
 /* An event of the engine's: queued for the host, and what it means here done. */
 void gb_node_notify(gb_node *node, const gb_event *event);
-/* Replace the published picture of the members. */
-void gb_node_publish_members(gb_node *node);
-/* A gb_command_work that publishes the list of members at once. Errors: GB_ENOMEM. */
-gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now);
 
 #endif
