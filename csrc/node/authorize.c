@@ -7,7 +7,7 @@
 #include "engine/driver.h"
 #include "net/guard.h"
 #include "node/admission.h"
-#include "node/security.h"
+#include "node/refusals.h"
 #include "platform/alloc.h"
 #include "runtime/loop/os.h"
 #include "tls/loaded.h"

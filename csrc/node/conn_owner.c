@@ -6,7 +6,7 @@
 
 #include "engine/driver.h"
 #include "node/addresses.h"
-#include "node/security.h"
+#include "node/refusals.h"
 
 static gb_err on_accepted(void *user, uint8_t role, gb_slice host, uint16_t port, uint64_t *link)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* security.h: credentials in force, their status, and refusals. */
+/* security.h: credentials in force, and their status. */
 #ifndef GB_NODE_SECURITY_H
 #define GB_NODE_SECURITY_H
 
@@ -12,8 +12,5 @@ void gb_node_secure_engine(gb_node *node);
 void gb_node_follow_security(gb_node *node);
 /* Loop thread. Puts reloaded credentials in force, and closes the connections that they forbid. */
 void gb_node_apply_security(gb_node *node);
-/* Loop thread. Counts a refusal, and reports it to the host at a bounded rate. Does not call the
- * engine. */
-void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal);
 
 #endif
