@@ -63,18 +63,6 @@ static bool replace_snapshot(gb_node *node)
     return true;
 }
 
-static bool stop_at_once(void *user, const gb_config_entry *entry)
-{
-    (void)user;
-    (void)entry;
-    return false;
-}
-
-bool gb_node_is_config_settled(const gb_node *node)
-{
-    return gb_engine_visit_config(node->engine, stop_at_once, NULL);
-}
-
 static void follow_limits(gb_node *node)
 {
     gb_engine_settings settings;

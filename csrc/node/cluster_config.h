@@ -9,7 +9,5 @@
 void gb_node_follow_settings(gb_node *node);
 /* The same, and replaces what gb_node_read_config returns. */
 void gb_node_follow_config(gb_node *node, gb_time_us now);
-/* Loop thread. Whether the node has its cluster's configuration. */
-bool gb_node_is_config_settled(const gb_node *node);
 
 #endif

@@ -2,6 +2,7 @@
 /* node.c: small helpers that the other files of this folder share. */
 #include "node/node.h"
 
+#include "engine/shared/values.h"
 #include "net/address.h"
 #include "platform/err_info.h"
 
@@ -102,4 +103,16 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
     atomic_store(&node->value_size_max,
                  value == 0 || value > GB_VALUE_SIZE_MAX ? (uint32_t)GB_VALUE_SIZE_MAX : value);
     atomic_store(&node->leave_timeout_us, settings->leave_timeout_us);
+}
+
+static bool stop_at_once(void *user, const gb_config_entry *entry)
+{
+    (void)user;
+    (void)entry;
+    return false;
+}
+
+bool gb_node_is_config_settled(const gb_node *node)
+{
+    return gb_engine_visit_config(node->engine, stop_at_once, NULL);
 }

@@ -390,6 +390,8 @@ void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), 
 void gb_node_unlink_socket(gb_node *node);
 /* Any thread: what gb_node_set refuses, and how long gb_node_stop waits. */
 void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
+/* Loop thread. Whether the node has its cluster's configuration. */
+bool gb_node_is_config_settled(const gb_node *node);
 
 /* Lists of commands are not synchronized. */
 void gb_command_list_init(gb_command_list *list);

@@ -7,7 +7,6 @@
 
 #include "engine/driver.h"
 #include "engine/shared/config_keys.h"
-#include "node/cluster_config.h"
 #include "state/own_size.h"
 
 #include <string.h>

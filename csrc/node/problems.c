@@ -7,7 +7,6 @@
 #include "engine/messaging/sync.h"
 #include "engine/shared/storage.h"
 #include "net/address.h"
-#include "node/cluster_config.h"
 #include "node/commands.h"
 #include "node/own_size.h"
 #include "platform/alloc.h"
