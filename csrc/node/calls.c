@@ -402,7 +402,6 @@ void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now)
             gb_command_list_push(held, command);
         }
     }
-    gb_node_cancel_join(node, id, now);
     gb_engine_cancel(node->engine, now, id);
 }
 

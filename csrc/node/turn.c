@@ -156,6 +156,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         gb_node_run_emit(node, command, now);
         break;
     case GB_COMMAND_CANCEL:
+        gb_node_cancel_join(node, command->as.call.id, now);
         gb_node_run_cancel(node, command->as.call.id, now);
         break;
     case GB_COMMAND_ANSWER:
