@@ -11,6 +11,7 @@
 #include "node/own_size.h"
 #include "node/node.h"
 #include "node/own_changes.h"
+#include "node/seed_files.h"
 #include "node/turn.h"
 #include "platform/err_info.h"
 #include "runtime/loop/cancel.h"

@@ -71,7 +71,7 @@ void gb_node_check_gone(gb_node *node)
     if (node->state != GB_NODE_CLOSING || node->net.conn_count > 0 ||
         node->member_door.has_handle || node->client_door.has_handle ||
         node->socket_door.has_handle || (node->store != NULL && gb_store_is_running(node->store)) ||
-        gb_node_reads_seed_files(node)) {
+        node->seed_reader.is_running) {
         return;
     }
     (void)pthread_mutex_lock(&node->loop->mutex);

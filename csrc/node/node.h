@@ -15,15 +15,16 @@
 #include "monitor/metrics/health.h"
 #include "net/interfaces.h"
 #include "net/listener.h"
+#include "net/seed_list.h"
 #include "runtime/loop/fork.h"
 #include "runtime/loop/loop.h"
+#include "runtime/loop/worker.h"
 #include "runtime/handoff/member_list.h"
 #include "runtime/handoff/pending.h"
 #include "runtime/handoff/event_queue.h"
 #include "monitor/problems/conditions.h"
 #include "node/footprint.h"
 #include "node/joins.h"
-#include "node/seed_files.h"
 #include "store/store.h"
 #include "tls/reloader.h"
 #include "tls/session.h"
@@ -339,6 +340,7 @@ struct gb_node {
     gb_footprint footprint;
     gb_node_joins joins;
     struct gb_seed_files *seed_files; /* NULL: the node has none */
+    gb_worker seed_reader;            /* runs only if it has some */
     gb_conn_set net;
     gb_listener member_door;
     gb_listener client_door;

@@ -29,7 +29,6 @@ typedef struct seed_file {
 
 typedef struct gb_seed_files {
     gb_node *node;
-    gb_worker worker;
     gb_timer timer;
     bool is_seed;
     bool were_tried;
@@ -131,7 +130,7 @@ static void on_stopped(void *user)
 static void on_timer(gb_timer *timer, gb_time_us now)
 {
     (void)now;
-    gb_worker_submit(&GB_CONTAINER_OF(timer, gb_seed_files, timer)->worker);
+    gb_worker_submit(&GB_CONTAINER_OF(timer, gb_seed_files, timer)->node->seed_reader);
 }
 
 /* Takes `argument` if it succeeds. */
@@ -144,7 +143,7 @@ static gb_err begin(gb_node *node, void *argument, gb_time_us now)
     if (err != GB_OK) {
         return err;
     }
-    if (gb_worker_start(&all->worker, node->loop, &hooks, all) != 0) {
+    if (gb_worker_start(&node->seed_reader, node->loop, &hooks, all) != 0) {
         gb_timer_close(&all->timer);
         return GB_EIO;
     }
@@ -152,7 +151,7 @@ static gb_err begin(gb_node *node, void *argument, gb_time_us now)
     /* As beside other seeds, the stored addresses are dialled from the start. */
     gb_engine_join_stored(node->engine, now);
     gb_node_apply_seed_files(node, now);
-    gb_worker_submit(&all->worker);
+    gb_worker_submit(&node->seed_reader);
     return GB_OK;
 }
 
@@ -185,11 +184,6 @@ void gb_node_stop_seed_files(gb_node *node)
 {
     if (node->seed_files != NULL) {
         gb_timer_close(&node->seed_files->timer);
-        gb_worker_stop(&node->seed_files->worker);
+        gb_worker_stop(&node->seed_reader);
     }
-}
-
-bool gb_node_reads_seed_files(const gb_node *node)
-{
-    return node->seed_files != NULL && node->seed_files->worker.is_running;
 }

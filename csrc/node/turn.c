@@ -23,6 +23,7 @@
 #include "node/persist.h"
 #include "node/problems.h"
 #include "node/security.h"
+#include "node/seed_files.h"
 #include "node/shared.h"
 #include "node/socket_folder.h"
 #include "node/sync.h"
