@@ -7,7 +7,7 @@
 #include "node/calls.h"
 #include "node/commands.h"
 #include "node/node.h"
-#include "node/turn.h"
+#include "node/upcalls.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/forms.h"

@@ -5,12 +5,6 @@
 
 #include "net/endpoint_text.h"
 
-/* Belongs to the loop. Zeroed, it has no calls. */
-typedef struct gb_node_joins {
-    struct gb_join *first;
-    bool is_joined;
-} gb_node_joins;
-
 /* Any thread. For the list of addresses, so that gb_node stays opaque to the caller. */
 const gb_allocator *gb_node_join_allocator(const gb_node *node);
 /* Any thread but the loop's. `count` is at least 1. If `id` is NULL, it is gb_bridge_join_through.

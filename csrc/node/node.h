@@ -23,8 +23,6 @@
 #include "runtime/handoff/pending.h"
 #include "runtime/handoff/event_queue.h"
 #include "monitor/problems/conditions.h"
-#include "node/footprint.h"
-#include "node/joins.h"
 #include "store/store.h"
 #include "tls/reloader.h"
 #include "tls/session.h"
@@ -250,6 +248,19 @@ typedef struct gb_own_size_watch {
     gb_memory_limit memory;
     gb_time_us memory_until; /* from then on, a check reads it again */
 } gb_own_size_watch;
+
+/* footprint.c */
+typedef struct gb_footprint {
+    uint64_t peak_size;    /* of the map, since the heap was last trimmed */
+    uint64_t checked_size; /* of the map, at the latest peak or check */
+    gb_time_us check_at;   /* UINT64_MAX: none is planned */
+} gb_footprint;
+
+/* joins.c. Belongs to the loop. Zeroed, it has no calls. */
+typedef struct gb_node_joins {
+    struct gb_join *first;
+    bool is_joined;
+} gb_node_joins;
 
 struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */

@@ -9,7 +9,5 @@
 void gb_node_process(gb_loop_task *task);
 /* Effects out, views and events published, next deadline set. */
 void gb_node_flush(gb_loop_task *task);
-/* An event of the engine's: queued for the host, and what it means here done. */
-void gb_node_notify(gb_node *node, const gb_event *event);
 
 #endif

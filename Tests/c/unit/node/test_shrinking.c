@@ -3,6 +3,7 @@
 #include "engine/core/context.h"
 #include "kit/kit.h"
 #include "node/commands.h"
+#include "node/footprint.h"
 #include "node/node.h"
 #include "platform/limits.h"
 
