@@ -44,7 +44,7 @@ struct gb_lane_extra {
      */
     uint64_t version_most;
     uint64_t floor_limit;    /* see gb_map_hold_floor; UINT64_MAX: none */
-    uint64_t refused_floor;  /* of the latest gb_map_drop_records that the limit refused */
+    uint64_t refused_floor;  /* of the latest drop of records that the limit refused */
     uint64_t tombstone_size; /* their part of the lane's byte_count */
     uint32_t tombstone_count;
     uint8_t cursor_next;

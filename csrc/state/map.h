@@ -172,12 +172,9 @@ void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user);
 void gb_map_hold_floor(const gb_participant *participant, gb_lane lane, uint64_t limit);
 /* Removes all limits of the lane. */
 void gb_map_release_floor(gb_map *map, const gb_participant *participant, gb_lane lane);
-/* Removes the tombstones and the selected records from another participant's lane, and reports
- * those as deleted. The floor rises to the version. False: it is held lower, and nothing changed.
- */
-bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
-                         bool (*is_selected)(const gb_record *record));
-/* The same, but the selected records above version `until` stay. */
+/* Removes the tombstones, and the selected records up to version `until`, from another
+ * participant's lane, and reports those as deleted. The floor rises to the version. False: it is
+ * held lower, and nothing changed. */
 bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
                                bool (*is_selected)(const gb_record *record), uint64_t until);
 

@@ -71,12 +71,6 @@ void gb_map_raise_floor(gb_map *map, gb_lane_state *lane, uint64_t floor)
     lane_shrink(map, lane);
 }
 
-bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
-                         bool (*is_selected)(const gb_record *record))
-{
-    return gb_map_drop_records_until(map, participant, lane, is_selected, UINT64_MAX);
-}
-
 bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
                                bool (*is_selected)(const gb_record *record), uint64_t until)
 {

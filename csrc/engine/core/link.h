@@ -100,7 +100,6 @@ typedef struct gb_link {
     gb_peer *peer;        /* open member links alone; NULL else */
     gb_engine *engine;
     gb_list_node touched; /* in engine->table.touched: the next flush looks at it */
-    uint64_t instance;
 
     gb_parser *parser;
     gb_out out;           /* collected since the last flush */

@@ -296,7 +296,6 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->established_at = e->now;
     link->heard_at = e->now;
     link->peer = peer;
-    link->instance = hello->instance;
     link->features = hello->features & e->features;
     gb_timeline_on_link_opened(e, link);
     link->heartbeat.peer_hash = hello->map_hash;

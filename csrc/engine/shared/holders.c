@@ -210,13 +210,6 @@ gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_s
                           GB_VALUE_BYTES, gb_record_value(record), ttl_ms);
 }
 
-gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
-                              const gb_shared_entry *entry)
-{
-    bool is_published = entry->copy_count > 0 || has_copy(e, table, entry, e->self);
-    return is_published ? GB_OK : gb_holders_publish(e, table, entry);
-}
-
 /* Links with any of `ignored_features` do not count. */
 static bool has_new_link(const gb_engine *e, uint64_t ignored_features)
 {

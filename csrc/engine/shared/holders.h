@@ -41,9 +41,6 @@ bool gb_holders_misses_member(const gb_engine *e);
 bool gb_holders_is_cut_off(const gb_engine *e);
 /* Errors: as gb_engine_set. */
 gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry);
-/* Publishes the winner now, unless some lane has it. Errors: as gb_engine_set. */
-gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
-                              const gb_shared_entry *entry);
 /* Before a leave: publishes the entries that have no other holder, so that the leave delivers them.
  */
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table);

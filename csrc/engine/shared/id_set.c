@@ -187,18 +187,6 @@ bool gb_id_set_has(const gb_buf *set, gb_write_id id)
     return first_overlap(set, (gb_id_range){id.process, id.number - 1, id.number}) != NULL;
 }
 
-bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other)
-{
-    for (size_t i = 0; i < gb_id_set_count(other); i++) {
-        const gb_id_range wanted = gb_id_set_ranges(other)[i];
-        const gb_id_range *range = first_overlap(set, wanted);
-        if (range == NULL || range->after > wanted.after || range->last < wanted.last) {
-            return false;
-        }
-    }
-    return true;
-}
-
 bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other)
 {
     for (size_t i = 0; i < gb_id_set_count(other); i++) {

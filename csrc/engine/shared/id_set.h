@@ -37,7 +37,6 @@ void gb_id_set_find_repeated(gb_buf *set, gb_write_id *ids, size_t count);
 void gb_id_set_subtract(gb_buf *set, const gb_buf *other);
 
 bool gb_id_set_has(const gb_buf *set, gb_write_id id);
-bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other);
 bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other);
 /* The number of ids. */
 uint64_t gb_id_set_size(const gb_buf *set);

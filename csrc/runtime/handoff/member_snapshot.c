@@ -23,12 +23,6 @@ static int compare_names(const void *a, const void *b)
     return gb_slice_compare(((const gb_member *)a)->name, ((const gb_member *)b)->name);
 }
 
-gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
-                              gb_members **out)
-{
-    return gb_members_open_matching(allocator, engine, NULL, NULL, out);
-}
-
 gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
                                 gb_member_matches_fn *matches, const void *user, gb_members **out)
 {

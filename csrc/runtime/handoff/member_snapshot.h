@@ -15,10 +15,8 @@ typedef struct gb_members {
 
 typedef bool gb_member_matches_fn(const void *user, const gb_member_outline *member);
 
-/* The engine's thread. In the order of the names' bytes. Errors: GB_ENOMEM. */
-gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
-                              gb_members **out);
-/* The same, but only the members that match are decoded, copied and sorted. NULL matches all. */
+/* The engine's thread. Copies the members that match, in the order of the names' bytes. NULL
+ * matches all. Errors: GB_ENOMEM. */
 gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
                                 gb_member_matches_fn *matches, const void *user, gb_members **out);
 /* NULL is allowed. */

@@ -76,8 +76,9 @@ GB_TEST(revert, nor_if_only_the_marker_or_nothing_is_left_of_the_other_lane)
         raise_common_floor(w);
         stop_machine(w);
         for (uint32_t i = 0; i < VM; i++) {
-            gb_map_drop_records(engine(w, i)->map, world_participant(w, i, VM), GB_LANE_SYSTEM,
-                                is_released ? is_any_record : is_not_marker);
+            gb_map_drop_records_until(engine(w, i)->map, world_participant(w, i, VM),
+                                      GB_LANE_SYSTEM, is_released ? is_any_record : is_not_marker,
+                                      UINT64_MAX);
         }
         revert(&l, true);
         /* Without a flush, so that this timeline's marker has the greater version. */

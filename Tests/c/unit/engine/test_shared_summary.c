@@ -33,7 +33,6 @@ GB_TEST(shared_summary, id_sets_agree_with_bit_sets)
         gb_buf b;
         uint64_t a_bits = random_set(t, &a, 60);
         uint64_t b_bits = random_set(t, &b, 60);
-        expect_true(gb_id_set_has_all(&a, &b) == ((b_bits & ~a_bits) == 0));
         expect_true(gb_id_set_has_any(&a, &b) == ((b_bits & a_bits) != 0));
         uint32_t last = gb_id_set_last(&a, id_at(0).process);
         expect_true(a_bits % (1u << NUMBERS) >> last == 0);

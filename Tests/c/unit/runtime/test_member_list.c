@@ -52,7 +52,7 @@ static void take_snapshot(scene *s)
     gb_member_list *former = s->members;
     gb_members *fresh;
     expect_ok(gb_member_list_open(t->allocator, engine, former, status_of, &s->members));
-    expect_ok(gb_members_open_sorted(t->allocator, engine, &fresh));
+    expect_ok(gb_members_open_matching(t->allocator, engine, NULL, NULL, &fresh));
     gb_member_list_release(t->allocator, former);
     expect_same(t, s->members, fresh);
     gb_members_release(t->allocator, fresh);

@@ -176,11 +176,11 @@ GB_TEST(tombstone, a_hold_limits_the_purge_the_adoption_and_the_drop_of_one_lane
     expect_uint(gb_map_floor(copy, GB_LANE_USER), 2);
 
     /* A transfer that begins after a refused drop does not refuse it again. */
-    expect_true(!gb_map_drop_records(map, copy, GB_LANE_USER, is_any_record));
+    expect_true(!gb_map_drop_records_until(map, copy, GB_LANE_USER, is_any_record, UINT64_MAX));
     uint64_t stated = floor_of_a_new_reset(t, map, copy);
     gb_map_release_floor(map, copy, GB_LANE_USER);
     gb_map_hold_floor(copy, GB_LANE_USER, stated);
-    expect_true(gb_map_drop_records(map, copy, GB_LANE_USER, is_any_record));
+    expect_true(gb_map_drop_records_until(map, copy, GB_LANE_USER, is_any_record, UINT64_MAX));
     gb_map_check(map);
     gb_map_close(map);
     gb_map_close(owner_map);
