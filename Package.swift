@@ -26,8 +26,8 @@ let swiftSettings: [SwiftSetting] =
     ] + (treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : [])
 
 /// SwiftPM passes every file under a target's `sources` to the compiler, so each README in csrc must be excluded.
-let engineReadmes =
-    ["csrc/engine/README.md"]
+let coreReadmes =
+    ["csrc/engine/README.md", "csrc/node/README.md"]
     + ["catalog", "core", "membership", "messaging", "overlay", "replication", "session", "shared", "traversal"]
     .map { "csrc/engine/\($0)/README.md" }
 
@@ -68,7 +68,7 @@ let package = Package(
             exclude: [
                 "Benchmarks", "CHANGELOG.md", "CONTRIBUTING.md", "Examples", "LICENSE", "README.md", "Sources", "Tests",
                 "CMakeLists.txt", "cmake", "deploy", "docs", "ruff.toml", "scripts", "sdk",
-            ] + engineReadmes,
+            ] + coreReadmes,
             sources: ["csrc"],
             publicHeadersPath: "include",
             cSettings: [
