@@ -15,15 +15,14 @@
 #include "monitor/metrics/health.h"
 #include "net/interfaces.h"
 #include "net/listener.h"
+#include "net/seed_list.h"
 #include "runtime/loop/fork.h"
 #include "runtime/loop/loop.h"
+#include "runtime/loop/worker.h"
 #include "runtime/handoff/member_list.h"
 #include "runtime/handoff/pending.h"
 #include "runtime/handoff/event_queue.h"
 #include "monitor/problems/conditions.h"
-#include "node/footprint.h"
-#include "node/joins.h"
-#include "node/seed_files.h"
 #include "store/store.h"
 #include "tls/reloader.h"
 #include "tls/session.h"
@@ -250,6 +249,19 @@ typedef struct gb_own_size_watch {
     gb_time_us memory_until; /* from then on, a check reads it again */
 } gb_own_size_watch;
 
+/* footprint.c */
+typedef struct gb_footprint {
+    uint64_t peak_size;    /* of the map, since the heap was last trimmed */
+    uint64_t checked_size; /* of the map, at the latest peak or check */
+    gb_time_us check_at;   /* UINT64_MAX: none is planned */
+} gb_footprint;
+
+/* joins.c. Belongs to the loop. Zeroed, it has no calls. */
+typedef struct gb_node_joins {
+    struct gb_join *first;
+    bool is_joined;
+} gb_node_joins;
+
 struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */
     gb_loop *loop;
@@ -339,6 +351,7 @@ struct gb_node {
     gb_footprint footprint;
     gb_node_joins joins;
     struct gb_seed_files *seed_files; /* NULL: the node has none */
+    gb_worker seed_reader;            /* runs only if it has some */
     gb_conn_set net;
     gb_listener member_door;
     gb_listener client_door;
@@ -390,6 +403,8 @@ void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), 
 void gb_node_unlink_socket(gb_node *node);
 /* Any thread: what gb_node_set refuses, and how long gb_node_stop waits. */
 void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
+/* Loop thread. Whether the node has its cluster's configuration. */
+bool gb_node_is_config_settled(const gb_node *node);
 
 /* Lists of commands are not synchronized. */
 void gb_command_list_init(gb_command_list *list);
