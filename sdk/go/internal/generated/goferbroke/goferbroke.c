@@ -786,12 +786,6 @@ const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token);
 
 
 
-typedef struct gb_node_joins {
-    struct gb_join *first;
-    bool is_joined;
-} gb_node_joins;
-
-
 const gb_allocator *gb_node_join_allocator(const gb_node *node);
 
 
@@ -2793,6 +2787,47 @@ gb_err gb_listener_start(gb_listener *listener, gb_conn_set *set, const gb_liste
 void gb_listener_stop(gb_listener *listener);
 
 #endif
+#line 1 "csrc/runtime/loop/worker.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_LOOP_WORKER_H
+#define GB_TRANSPORT_LOOP_WORKER_H
+
+
+
+typedef struct gb_worker_hooks {
+
+    void (*run)(void *user);
+
+    void (*done)(void *user);
+
+    void (*stopped)(void *user);
+} gb_worker_hooks;
+
+
+typedef struct gb_worker {
+    const gb_worker_hooks *hooks;
+    void *user;
+    pthread_t thread;
+    uv_sem_t wake;
+    uv_async_t finished;
+    atomic_bool has_job;
+    bool is_busy;
+    bool is_running;
+    bool should_stop;
+} gb_worker;
+
+
+int gb_worker_start(gb_worker *worker, gb_loop *loop, const gb_worker_hooks *hooks, void *user);
+
+void gb_worker_submit(gb_worker *worker);
+
+void gb_worker_stop(gb_worker *worker);
+
+#endif
 #line 1 "csrc/runtime/handoff/member_list.h"
 
 
@@ -3385,9 +3420,6 @@ void gb_map_hold_floor(const gb_participant *participant, gb_lane lane, uint64_t
 void gb_map_release_floor(gb_map *map, const gb_participant *participant, gb_lane lane);
 
 
-
-bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
-                         bool (*is_selected)(const gb_record *record));
 
 bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
                                bool (*is_selected)(const gb_record *record), uint64_t until);
@@ -4277,45 +4309,6 @@ bool gb_describe_own_mismatch(const gb_network_status *status, uint32_t type, ch
                               size_t capacity);
 
 #endif
-#line 1 "csrc/node/footprint.h"
-
-
-
-#ifndef GB_NODE_FOOTPRINT_H
-#define GB_NODE_FOOTPRINT_H
-
-
-
-typedef struct gb_footprint {
-    uint64_t peak_size;
-    uint64_t checked_size;
-    gb_time_us check_at;
-} gb_footprint;
-
-
-void gb_node_follow_footprint(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/seed_files.h"
-
-
-#ifndef GB_TRANSPORT_NODE_SEED_FILES_H
-#define GB_TRANSPORT_NODE_SEED_FILES_H
-
-
-
-
-
-
-gb_err gb_node_follow_seed_files(gb_node *node, const gb_seed_paths *paths, bool is_seed);
-
-
-void gb_node_apply_seed_files(gb_node *node, gb_time_us now);
-
-void gb_node_stop_seed_files(gb_node *node);
-bool gb_node_reads_seed_files(const gb_node *node);
-
-#endif
 #line 1 "csrc/codec/cluster_ids.h"
 
 
@@ -5006,7 +4999,6 @@ int64_t gb_tls_expires_at(const gb_tls_session *session);
 
 
 
-
 typedef enum gb_node_state {
     GB_NODE_ATTACHING,
     GB_NODE_RUNNING,
@@ -5229,6 +5221,19 @@ typedef struct gb_own_size_watch {
     gb_time_us memory_until;
 } gb_own_size_watch;
 
+
+typedef struct gb_footprint {
+    uint64_t peak_size;
+    uint64_t checked_size;
+    gb_time_us check_at;
+} gb_footprint;
+
+
+typedef struct gb_node_joins {
+    struct gb_join *first;
+    bool is_joined;
+} gb_node_joins;
+
 struct gb_node {
 
     gb_loop *loop;
@@ -5318,6 +5323,7 @@ struct gb_node {
     gb_footprint footprint;
     gb_node_joins joins;
     struct gb_seed_files *seed_files;
+    gb_worker seed_reader;
     gb_conn_set net;
     gb_listener member_door;
     gb_listener client_door;
@@ -5370,6 +5376,8 @@ void gb_node_unlink_socket(gb_node *node);
 
 void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
 
+bool gb_node_is_config_settled(const gb_node *node);
+
 
 void gb_command_list_init(gb_command_list *list);
 void gb_command_list_push(gb_command_list *list, gb_command *command);
@@ -5398,20 +5406,14 @@ gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
 gb_err gb_node_put_change(gb_node *node, const gb_delta *change, uint32_t flags);
 
 #endif
-#line 1 "csrc/node/turn.h"
+#line 1 "csrc/node/members.h"
 
 
-#ifndef GB_NODE_TURN_H
-#define GB_NODE_TURN_H
+#ifndef GB_NODE_MEMBERS_H
+#define GB_NODE_MEMBERS_H
 
 
 
-
-void gb_node_process(gb_loop_task *task);
-
-void gb_node_flush(gb_loop_task *task);
-
-void gb_node_notify(gb_node *node, const gb_event *event);
 
 void gb_node_publish_members(gb_node *node);
 
@@ -7095,7 +7097,6 @@ typedef struct gb_link {
     gb_peer *peer;
     gb_engine *engine;
     gb_list_node touched;
-    uint64_t instance;
 
     gb_parser *parser;
     gb_out out;
@@ -8389,7 +8390,6 @@ void gb_id_set_find_repeated(gb_buf *set, gb_write_id *ids, size_t count);
 void gb_id_set_subtract(gb_buf *set, const gb_buf *other);
 
 bool gb_id_set_has(const gb_buf *set, gb_write_id id);
-bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other);
 bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other);
 
 uint64_t gb_id_set_size(const gb_buf *set);
@@ -9194,6 +9194,39 @@ void gb_node_drain(gb_node *node, gb_time_us now);
 
 
 bool gb_node_leave_if_drained(gb_node *node, gb_time_us now);
+
+#endif
+#line 1 "csrc/node/seed_files.h"
+
+
+#ifndef GB_TRANSPORT_NODE_SEED_FILES_H
+#define GB_TRANSPORT_NODE_SEED_FILES_H
+
+
+
+
+
+
+gb_err gb_node_follow_seed_files(gb_node *node, const gb_seed_paths *paths, bool is_seed);
+
+
+void gb_node_apply_seed_files(gb_node *node, gb_time_us now);
+
+void gb_node_stop_seed_files(gb_node *node);
+
+#endif
+#line 1 "csrc/node/turn.h"
+
+
+#ifndef GB_NODE_TURN_H
+#define GB_NODE_TURN_H
+
+
+
+
+void gb_node_process(gb_loop_task *task);
+
+void gb_node_flush(gb_loop_task *task);
 
 #endif
 #line 1 "csrc/runtime/loop/cancel.h"
@@ -14572,9 +14605,6 @@ bool gb_holders_is_cut_off(const gb_engine *e);
 
 gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry);
 
-gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
-                              const gb_shared_entry *entry);
-
 
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table);
 
@@ -15410,8 +15440,6 @@ typedef struct gb_members {
 typedef bool gb_member_matches_fn(const void *user, const gb_member_outline *member);
 
 
-gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
-                              gb_members **out);
 
 gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
                                 gb_member_matches_fn *matches, const void *user, gb_members **out);
@@ -15997,21 +16025,14 @@ gb_slice gb_node_client_scope(gb_node *node, uint64_t link);
 void gb_node_update_socket_mode(gb_node *node);
 
 #endif
-#line 1 "csrc/node/security.h"
+#line 1 "csrc/node/refusals.h"
 
 
-#ifndef GB_NODE_SECURITY_H
-#define GB_NODE_SECURITY_H
-
-
+#ifndef GB_NODE_REFUSALS_H
+#define GB_NODE_REFUSALS_H
 
 
 
-gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_err_info *info);
-void gb_node_secure_engine(gb_node *node);
-void gb_node_follow_security(gb_node *node);
-
-void gb_node_apply_security(gb_node *node);
 
 
 void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal);
@@ -16255,8 +16276,6 @@ void gb_node_follow_settings(gb_node *node);
 
 void gb_node_follow_config(gb_node *node, gb_time_us now);
 
-bool gb_node_is_config_settled(const gb_node *node);
-
 #endif
 #line 1 "csrc/node/problems.h"
 
@@ -16373,6 +16392,19 @@ bool gb_node_detect(gb_node *node, const gb_event *event);
 bool gb_node_run_detector(gb_node *node, gb_time_us now);
 
 #endif
+#line 1 "csrc/node/footprint.h"
+
+
+
+#ifndef GB_NODE_FOOTPRINT_H
+#define GB_NODE_FOOTPRINT_H
+
+
+
+
+void gb_node_follow_footprint(gb_node *node, gb_time_us now);
+
+#endif
 #line 1 "csrc/node/hook.h"
 
 
@@ -16413,6 +16445,18 @@ void gb_node_sample_links(gb_node *node, gb_time_us now);
 void gb_node_begin_reports(gb_node *node);
 
 void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
+
+#endif
+#line 1 "csrc/node/upcalls.h"
+
+
+#ifndef GB_NODE_UPCALLS_H
+#define GB_NODE_UPCALLS_H
+
+
+
+
+void gb_node_notify(gb_node *node, const gb_event *event);
 
 #endif
 #line 1 "csrc/tls/gate.h"
@@ -16487,6 +16531,23 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now);
 
 
 gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info);
+
+#endif
+#line 1 "csrc/node/security.h"
+
+
+#ifndef GB_NODE_SECURITY_H
+#define GB_NODE_SECURITY_H
+
+
+
+
+
+gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_err_info *info);
+void gb_node_secure_engine(gb_node *node);
+void gb_node_follow_security(gb_node *node);
+
+void gb_node_apply_security(gb_node *node);
 
 #endif
 #line 1 "csrc/node/shared.h"
@@ -16684,47 +16745,6 @@ size_t gb_published_format(const gb_security *security, char out[GB_PUBLISHED_SI
 
 
 gb_slice gb_published_find(gb_slice text, const char *prefix);
-
-#endif
-#line 1 "csrc/runtime/loop/worker.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_LOOP_WORKER_H
-#define GB_TRANSPORT_LOOP_WORKER_H
-
-
-
-typedef struct gb_worker_hooks {
-
-    void (*run)(void *user);
-
-    void (*done)(void *user);
-
-    void (*stopped)(void *user);
-} gb_worker_hooks;
-
-
-typedef struct gb_worker {
-    const gb_worker_hooks *hooks;
-    void *user;
-    pthread_t thread;
-    uv_sem_t wake;
-    uv_async_t finished;
-    atomic_bool has_job;
-    bool is_busy;
-    bool is_running;
-    bool should_stop;
-} gb_worker;
-
-
-int gb_worker_start(gb_worker *worker, gb_loop *loop, const gb_worker_hooks *hooks, void *user);
-
-void gb_worker_submit(gb_worker *worker);
-
-void gb_worker_stop(gb_worker *worker);
 
 #endif
 #line 1 "csrc/runtime/cgroup.h"
@@ -19431,6 +19451,7 @@ void gb_snapshot_free(gb_snapshot *snapshot)
 #undef LEAVE_MARGIN_SECONDS
 #undef SECOND_US
 #line 1 "csrc/api/start.c"
+
 
 
 
@@ -55895,7 +55916,6 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     link->established_at = e->now;
     link->heard_at = e->now;
     link->peer = peer;
-    link->instance = hello->instance;
     link->features = hello->features & e->features;
     gb_timeline_on_link_opened(e, link);
     link->heartbeat.peer_hash = hello->map_hash;
@@ -58898,13 +58918,6 @@ gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_s
                           GB_VALUE_BYTES, gb_record_value(record), ttl_ms);
 }
 
-gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
-                              const gb_shared_entry *entry)
-{
-    bool is_published = entry->copy_count > 0 || has_copy__holders(e, table, entry, e->self);
-    return is_published ? GB_OK : gb_holders_publish(e, table, entry);
-}
-
 
 static bool has_new_link__holders(const gb_engine *e, uint64_t ignored_features)
 {
@@ -59476,18 +59489,6 @@ void gb_id_set_subtract(gb_buf *set, const gb_buf *other)
 bool gb_id_set_has(const gb_buf *set, gb_write_id id)
 {
     return first_overlap__id_set(set, (gb_id_range){id.process, id.number - 1, id.number}) != NULL;
-}
-
-bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other)
-{
-    for (size_t i = 0; i < gb_id_set_count(other); i++) {
-        const gb_id_range wanted = gb_id_set_ranges(other)[i];
-        const gb_id_range *range = first_overlap__id_set(set, wanted);
-        if (range == NULL || range->after > wanted.after || range->last < wanted.last) {
-            return false;
-        }
-    }
-    return true;
 }
 
 bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other)
@@ -74999,7 +75000,6 @@ void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now)
             gb_command_list_push(held, command);
         }
     }
-    gb_node_cancel_join(node, id, now);
     gb_engine_cancel(node->engine, now, id);
 }
 
@@ -75256,18 +75256,6 @@ static bool replace_snapshot__cluster_config(gb_node *node)
         gb_epoch_retire(&node->epoch, gb_free, before);
     }
     return true;
-}
-
-static bool stop_at_once__cluster_config(void *user, const gb_config_entry *entry)
-{
-    (void)user;
-    (void)entry;
-    return false;
-}
-
-bool gb_node_is_config_settled(const gb_node *node)
-{
-    return gb_engine_visit_config(node->engine, stop_at_once__cluster_config, NULL);
 }
 
 static void follow_limits__cluster_config(gb_node *node)
@@ -76883,6 +76871,113 @@ gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/node/members.c"
+
+
+
+
+
+
+
+
+
+
+static gb_err replace_members__members(gb_node *node)
+{
+    gb_member_list *members;
+    gb_err err = gb_member_list_open(node->allocator, node->engine, atomic_load(&node->members),
+                                     gb_member_network_type, &members);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_member_list *before = atomic_exchange(&node->members, members);
+    if (before != NULL) {
+        gb_epoch_retire(&node->epoch, gb_member_list_release, before);
+    }
+    return GB_OK;
+}
+
+
+static bool has_unlisted_values__members(const gb_node *node)
+{
+    for (uint32_t slot = 0; slot < gb_map_slot_end(node->map); slot++) {
+        const gb_participant *participant = gb_map_at(node->map, slot);
+        gb_member member;
+        if (participant != NULL && gb_map_version(participant, GB_LANE_USER) > 0 &&
+            !gb_engine_member_in(node->engine, slot, &member)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now)
+{
+    (void)unused;
+    (void)now;
+
+    node->has_unlisted_values =
+        node->is_watching && (node->has_unlisted_values || has_unlisted_values__members(node));
+    return replace_members__members(node);
+}
+
+void gb_node_publish_members(gb_node *node)
+{
+    node->is_members_dirty = replace_members__members(node) != GB_OK;
+}
+
+
+
+static gb_member_list *acquire_members__members(gb_node *node)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_member_list *members = gb_member_list_ref(atomic_load(&node->members));
+    gb_epoch_exit(section);
+    return members;
+}
+
+void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member), void *user)
+{
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return;
+    }
+    gb_member_list *members = acquire_members__members(node);
+    const gb_member *member;
+    for (uint32_t at = 0; (member = gb_member_list_next(members, &at)) != NULL;) {
+        if (!visit(user, member)) {
+            break;
+        }
+    }
+    gb_member_list_release(node->allocator, members);
+}
+
+gb_err gb_node_member(gb_node *node, gb_slice name,
+                      void (*visit)(void *user, const gb_member *member), void *user)
+{
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    gb_member_list *members = acquire_members__members(node);
+    const gb_member *member = gb_member_list_find(members, name);
+    gb_err err = member == NULL ? GB_EUNKNOWN_NODE : GB_OK;
+    if (err == GB_OK) {
+        visit(user, member);
+    }
+    gb_member_list_release(node->allocator, members);
+    return err;
+}
+
+uint32_t gb_bridge_alive_count(gb_node *node)
+{
+    gb_member_list *members = acquire_members__members(node);
+    uint32_t count = members->alive_count;
+    gb_member_list_release(node->allocator, members);
+    return count;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("PATIENCE_NS")
 #pragma push_macro("RESPONSIVE_US")
 #undef PATIENCE_NS
@@ -77156,6 +77251,7 @@ gb_err gb_node_metrics(gb_node *node, uint32_t flags, char *out, size_t capacity
 
 
 
+
 void gb_command_list_init(gb_command_list *list)
 {
     list->first = NULL;
@@ -77221,7 +77317,7 @@ void gb_node_check_gone(gb_node *node)
     if (node->state != GB_NODE_CLOSING || node->net.conn_count > 0 ||
         node->member_door.has_handle || node->client_door.has_handle ||
         node->socket_door.has_handle || (node->store != NULL && gb_store_is_running(node->store)) ||
-        gb_node_reads_seed_files(node)) {
+        node->seed_reader.is_running) {
         return;
     }
     (void)pthread_mutex_lock(&node->loop->mutex);
@@ -77254,11 +77350,26 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
                  value == 0 || value > GB_VALUE_SIZE_MAX ? (uint32_t)GB_VALUE_SIZE_MAX : value);
     atomic_store(&node->leave_timeout_us, settings->leave_timeout_us);
 }
+
+static bool stop_at_once__node(void *user, const gb_config_entry *entry)
+{
+    (void)user;
+    (void)entry;
+    return false;
+}
+
+bool gb_node_is_config_settled(const gb_node *node)
+{
+    return gb_engine_visit_config(node->engine, stop_at_once__node, NULL);
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("EVENTS_DEFAULT")
 #undef EVENTS_DEFAULT
 #line 1 "csrc/node/open.c"
+
+
+
 
 
 
@@ -78030,7 +78141,6 @@ void gb_node_drain(gb_node *node, gb_time_us now)
 
 
 
-
 #include <string.h>
 
 #define OWN_SIZES_PAUSE_US UINT64_C(1000000)
@@ -78276,7 +78386,6 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 #undef MISSING_NAMES_SIZE
 #undef SECOND_US
 #line 1 "csrc/node/problems.c"
-
 
 
 
@@ -79158,55 +79267,6 @@ gb_err gb_bridge_read_page(gb_node *node, gb_slice name, gb_lane lane, gb_bridge
     return lane_read_run__read(&read, node, name, lane, NULL);
 }
 
-static gb_member_list *acquire_members__read(gb_node *node)
-{
-    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    gb_member_list *members = gb_member_list_ref(atomic_load(&node->members));
-    gb_epoch_exit(section);
-    return members;
-}
-
-void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member), void *user)
-{
-    GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return;
-    }
-    gb_member_list *members = acquire_members__read(node);
-    const gb_member *member;
-    for (uint32_t at = 0; (member = gb_member_list_next(members, &at)) != NULL;) {
-        if (!visit(user, member)) {
-            break;
-        }
-    }
-    gb_member_list_release(node->allocator, members);
-}
-
-gb_err gb_node_member(gb_node *node, gb_slice name,
-                      void (*visit)(void *user, const gb_member *member), void *user)
-{
-    GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return GB_ECLOSED;
-    }
-    gb_member_list *members = acquire_members__read(node);
-    const gb_member *member = gb_member_list_find(members, name);
-    gb_err err = member == NULL ? GB_EUNKNOWN_NODE : GB_OK;
-    if (err == GB_OK) {
-        visit(user, member);
-    }
-    gb_member_list_release(node->allocator, members);
-    return err;
-}
-
-uint32_t gb_bridge_alive_count(gb_node *node)
-{
-    gb_member_list *members = acquire_members__read(node);
-    uint32_t count = members->alive_count;
-    gb_member_list_release(node->allocator, members);
-    return count;
-}
-
 void gb_node_read_stats(gb_node *node, gb_engine_stats *out)
 {
     if (gb_node_is_inherited(node)) {
@@ -79277,6 +79337,63 @@ void gb_event_release(gb_node *node, const gb_event *event)
 {
     gb_event_pool_put(&node->event_pool, node->allocator, event);
 }
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("REFUSAL_BURST")
+#pragma push_macro("REFUSAL_INTERVAL_US")
+#undef REFUSAL_BURST
+#undef REFUSAL_INTERVAL_US
+#line 1 "csrc/node/refusals.c"
+
+
+
+
+
+
+
+#define REFUSAL_BURST 20
+#define REFUSAL_INTERVAL_US UINT64_C(1000000)
+
+void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
+{
+    gb_node_security *state = &node->security;
+    GB_ASSERT(refusal->reason < GB_REFUSAL_COUNT_MAX);
+    (void)atomic_fetch_add(&state->refusals[refusal->reason], 1);
+    if (refusal->text == NULL) {
+        return;
+    }
+    if (refusal->is_dialled && node->state == GB_NODE_RUNNING &&
+        gb_engine_dial_refused(node->engine, refusal->link, refusal->reason,
+                               gb_slice_from_str(refusal->text))) {
+        return;
+    }
+    gb_time_us now = gb_now();
+    bool is_seed = refusal->is_dialled && node->state == GB_NODE_RUNNING &&
+                   gb_engine_dials_seed(node->engine, refusal->link);
+    gb_refused_note(&node->inspection.refused, refusal, is_seed, now);
+    gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
+    if (paid_until + REFUSAL_INTERVAL_US > now + REFUSAL_BURST * REFUSAL_INTERVAL_US) {
+        state->unreported++;
+        return;
+    }
+    state->reports_paid_until = paid_until + REFUSAL_INTERVAL_US;
+    const gb_event event = {
+        .kind = GB_EVENT_REFUSED,
+        .time_us = now,
+        .reason = refusal->reason,
+        .flags = (refusal->is_dialled ? GB_REFUSED_IS_DIALLED : 0) |
+                 (refusal->is_client ? GB_REFUSED_IS_CLIENT : 0),
+        .count = state->unreported,
+        .text = gb_slice_from_str(refusal->text),
+        .host = gb_slice_from_str(refusal->host),
+        .port = refusal->port,
+    };
+    state->unreported = 0;
+    (void)gb_event_queue_stage(&node->events, &event);
+    gb_node_mark_dirty(node);
+}
+#pragma pop_macro("REFUSAL_BURST")
+#pragma pop_macro("REFUSAL_INTERVAL_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("NAME_OF")
@@ -79781,10 +79898,6 @@ gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_inf
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("REFUSAL_BURST")
-#pragma push_macro("REFUSAL_INTERVAL_US")
-#undef REFUSAL_BURST
-#undef REFUSAL_INTERVAL_US
 #line 1 "csrc/node/security.c"
 
 
@@ -79804,51 +79917,6 @@ gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_inf
 
 #include <stdio.h>
 #include <string.h>
-
-
-#define REFUSAL_BURST 20
-#define REFUSAL_INTERVAL_US UINT64_C(1000000)
-
-
-
-void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
-{
-    gb_node_security *state = &node->security;
-    GB_ASSERT(refusal->reason < GB_REFUSAL_COUNT_MAX);
-    (void)atomic_fetch_add(&state->refusals[refusal->reason], 1);
-    if (refusal->text == NULL) {
-        return;
-    }
-    if (refusal->is_dialled && node->state == GB_NODE_RUNNING &&
-        gb_engine_dial_refused(node->engine, refusal->link, refusal->reason,
-                               gb_slice_from_str(refusal->text))) {
-        return;
-    }
-    gb_time_us now = gb_now();
-    bool is_seed = refusal->is_dialled && node->state == GB_NODE_RUNNING &&
-                   gb_engine_dials_seed(node->engine, refusal->link);
-    gb_refused_note(&node->inspection.refused, refusal, is_seed, now);
-    gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
-    if (paid_until + REFUSAL_INTERVAL_US > now + REFUSAL_BURST * REFUSAL_INTERVAL_US) {
-        state->unreported++;
-        return;
-    }
-    state->reports_paid_until = paid_until + REFUSAL_INTERVAL_US;
-    const gb_event event = {
-        .kind = GB_EVENT_REFUSED,
-        .time_us = now,
-        .reason = refusal->reason,
-        .flags = (refusal->is_dialled ? GB_REFUSED_IS_DIALLED : 0) |
-                 (refusal->is_client ? GB_REFUSED_IS_CLIENT : 0),
-        .count = state->unreported,
-        .text = gb_slice_from_str(refusal->text),
-        .host = gb_slice_from_str(refusal->host),
-        .port = refusal->port,
-    };
-    state->unreported = 0;
-    (void)gb_event_queue_stage(&node->events, &event);
-    gb_node_mark_dirty(node);
-}
 
 
 
@@ -80044,8 +80112,6 @@ bool gb_node_is_revoked(gb_node *node, gb_slice status)
     gb_security_release(state.security);
     return is_revoked;
 }
-#pragma pop_macro("REFUSAL_BURST")
-#pragma pop_macro("REFUSAL_INTERVAL_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("READ_PAUSE_US")
@@ -80082,7 +80148,6 @@ typedef struct seed_file__seed_files {
 
 typedef struct gb_seed_files {
     gb_node *node;
-    gb_worker worker;
     gb_timer timer;
     bool is_seed;
     bool were_tried;
@@ -80184,7 +80249,7 @@ static void on_stopped__seed_files(void *user)
 static void on_timer__seed_files(gb_timer *timer, gb_time_us now)
 {
     (void)now;
-    gb_worker_submit(&GB_CONTAINER_OF(timer, gb_seed_files__seed_files, timer)->worker);
+    gb_worker_submit(&GB_CONTAINER_OF(timer, gb_seed_files__seed_files, timer)->node->seed_reader);
 }
 
 
@@ -80197,7 +80262,7 @@ static gb_err begin__seed_files(gb_node *node, void *argument, gb_time_us now)
     if (err != GB_OK) {
         return err;
     }
-    if (gb_worker_start(&all->worker, node->loop, &hooks, all) != 0) {
+    if (gb_worker_start(&node->seed_reader, node->loop, &hooks, all) != 0) {
         gb_timer_close(&all->timer);
         return GB_EIO;
     }
@@ -80205,7 +80270,7 @@ static gb_err begin__seed_files(gb_node *node, void *argument, gb_time_us now)
 
     gb_engine_join_stored(node->engine, now);
     gb_node_apply_seed_files(node, now);
-    gb_worker_submit(&all->worker);
+    gb_worker_submit(&node->seed_reader);
     return GB_OK;
 }
 
@@ -80238,13 +80303,8 @@ void gb_node_stop_seed_files(gb_node *node)
 {
     if (node->seed_files != NULL) {
         gb_timer_close(&node->seed_files->timer);
-        gb_worker_stop(&node->seed_files->worker);
+        gb_worker_stop(&node->seed_reader);
     }
-}
-
-bool gb_node_reads_seed_files(const gb_node *node)
-{
-    return node->seed_files != NULL && node->seed_files->worker.is_running;
 }
 #pragma pop_macro("READ_PAUSE_US")
 #pragma GCC diagnostic pop
@@ -81155,6 +81215,10 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 
 
 
+
+
+
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -81206,45 +81270,6 @@ static void report_own_seeds__turn(gb_node *node, const gb_command *command, gb_
                                 .port = own[i].port};
         gb_node_notify(node, &event);
     }
-}
-
-static gb_err replace_members__turn(gb_node *node)
-{
-    gb_member_list *members;
-    gb_err err = gb_member_list_open(node->allocator, node->engine, atomic_load(&node->members),
-                                     gb_member_network_type, &members);
-    if (err != GB_OK) {
-        return err;
-    }
-    gb_member_list *before = atomic_exchange(&node->members, members);
-    if (before != NULL) {
-        gb_epoch_retire(&node->epoch, gb_member_list_release, before);
-    }
-    return GB_OK;
-}
-
-
-static bool has_unlisted_values__turn(const gb_node *node)
-{
-    for (uint32_t slot = 0; slot < gb_map_slot_end(node->map); slot++) {
-        const gb_participant *participant = gb_map_at(node->map, slot);
-        gb_member member;
-        if (participant != NULL && gb_map_version(participant, GB_LANE_USER) > 0 &&
-            !gb_engine_member_in(node->engine, slot, &member)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now)
-{
-    (void)unused;
-    (void)now;
-
-    node->has_unlisted_values =
-        node->is_watching && (node->has_unlisted_values || has_unlisted_values__turn(node));
-    return replace_members__turn(node);
 }
 
 static void run_awaited__turn(gb_node *node, const gb_command *command, gb_time_us now)
@@ -81318,6 +81343,7 @@ static void run_command__turn(gb_node *node, gb_command *command, gb_time_us now
         gb_node_run_emit(node, command, now);
         break;
     case GB_COMMAND_CANCEL:
+        gb_node_cancel_join(node, command->as.call.id, now);
         gb_node_run_cancel(node, command->as.call.id, now);
         break;
     case GB_COMMAND_ANSWER:
@@ -81669,11 +81695,6 @@ static void node_publish_stats__turn(gb_node *node, gb_time_us now)
     (void)pthread_mutex_unlock(&node->stats_mutex);
     node->is_stats_dirty = false;
     node->stats_at = now;
-}
-
-void gb_node_publish_members(gb_node *node)
-{
-    node->is_members_dirty = replace_members__turn(node) != GB_OK;
 }
 
 static void node_set_timer__turn(gb_node *node, gb_time_us now)
@@ -85482,12 +85503,6 @@ static void copy_slice__member_snapshot(gb_slice *slice, uint8_t **at)
 static int compare_names__member_snapshot(const void *a, const void *b)
 {
     return gb_slice_compare(((const gb_member *)a)->name, ((const gb_member *)b)->name);
-}
-
-gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
-                              gb_members **out)
-{
-    return gb_members_open_matching(allocator, engine, NULL, NULL, out);
 }
 
 gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
@@ -90808,12 +90823,6 @@ void gb_map_raise_floor(gb_map *map, gb_lane_state *lane, uint64_t floor)
     }
     gb_map_purge_update(map, lane);
     lane_shrink__tombstone(map, lane);
-}
-
-bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
-                         bool (*is_selected)(const gb_record *record))
-{
-    return gb_map_drop_records_until(map, participant, lane, is_selected, UINT64_MAX);
 }
 
 bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
