@@ -37,7 +37,7 @@
 void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    if (!e->is_stopped && !e->is_leaving) {
+    if (!engine_is_ending(e)) {
         (void)gb_shared_end_restore(e); /* or in a later flush */
         e->join.is_joining = true;
         e->join.awaits_seeds = false;
@@ -49,7 +49,7 @@ gb_err gb_engine_set(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group,
                      uint8_t type, gb_slice value, uint32_t ttl_ms)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (lane == GB_LANE_MEMBERSHIP || lane >= GB_LANE_COUNT) {
@@ -72,7 +72,7 @@ gb_err gb_engine_set_ordered(gb_engine *e, gb_time_us now, gb_slice group, gb_sl
 gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group, gb_slice key)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (lane == GB_LANE_MEMBERSHIP || lane >= GB_LANE_COUNT) {
@@ -85,14 +85,14 @@ gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice gro
 bool gb_engine_admits_at_once(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    return !e->is_stopped && !e->is_leaving && admit_is_open(e);
+    return !engine_is_ending(e) && admit_is_open(e);
 }
 
 gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     return self_set_fact(e, group, key, value);
@@ -107,7 +107,7 @@ gb_err gb_engine_dial(gb_engine *e, gb_time_us now, gb_slice name, uint64_t gene
                       gb_time_us timeout_us, bool is_reserved)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     return probe_for_host(e, name, generation, timeout_us, is_reserved) ? GB_OK : GB_EFULL;
@@ -234,8 +234,8 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
 void gb_engine_drain(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    if (!e->drain.is_draining) {
-        e->drain.is_draining = true;
+    if (e->phase == PHASE_RUNNING) {
+        gb_phase_advance(e, PHASE_DRAINING);
         e->drain.deadline = e->now + e->settings.leave_timeout_us;
         gb_last_holder_dial_seeds(e);
         (void)gb_catalog_change(e, now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
@@ -254,14 +254,13 @@ void gb_engine_skip_handlers(gb_engine *e)
 
 bool gb_engine_is_drained(const gb_engine *e)
 {
-    return e->drain.is_draining && !e->is_leaving && !e->is_stopped &&
-           e->now >= gb_leave_begins_at(e);
+    return engine_is_draining(e) && e->now >= gb_leave_begins_at(e);
 }
 
 void gb_engine_leave(gb_engine *e, gb_time_us now)
 {
     gb_engine_drain(e, now);
-    e->drain.should_leave = true;
+    gb_phase_advance(e, PHASE_DRAINING_TO_LEAVE);
     if (!gb_engine_is_drained(e)) {
         return;
     }
@@ -271,7 +270,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
     }
     gb_values_hand_over(e);
     gb_catalog_hand_over(e);
-    e->is_leaving = true;
+    gb_phase_advance(e, PHASE_LEAVING);
     e->join.is_joining = false;
     /* After a drain that took all the time, the others must still hear of the leave. */
     gb_time_us least = e->now + earlier(e->settings.leave_timeout_us, ENGINE_S);
@@ -293,7 +292,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
 gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     return name.len > 0 ? gb_forget_everywhere(e, name) : GB_EUNKNOWN_NODE;
@@ -302,8 +301,7 @@ gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
 gb_err gb_engine_forget_missing(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    return e->is_stopped || e->is_leaving ? GB_ECLOSED
-                                          : gb_forget_everywhere(e, gb_slice_make(NULL, 0));
+    return engine_is_ending(e) ? GB_ECLOSED : gb_forget_everywhere(e, gb_slice_make(NULL, 0));
 }
 
 bool gb_engine_is_majority_blocked(const gb_engine *e)
@@ -345,7 +343,7 @@ static bool shows_trouble(const gb_engine *e, const gb_peer *peer, const gb_acti
 void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
 {
     engine_at(e, now);
-    if (e->is_stopped || !e->has_detector) {
+    if (engine_is_stopped(e) || !e->has_detector) {
         return;
     }
     if (action->kind == GB_ACT_TICK) {

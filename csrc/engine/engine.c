@@ -80,10 +80,10 @@
 
 static bool is_unsettled(const gb_engine *e)
 {
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return false;
     }
-    if (e->is_stopping || e->rings.is_ring_dirty || e->probing.is_probe_due ||
+    if (e->phase == PHASE_STOPPING || e->rings.is_ring_dirty || e->probing.is_probe_due ||
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
@@ -94,10 +94,10 @@ static bool is_unsettled(const gb_engine *e)
 
 void engine_settle(gb_engine *e)
 {
-    if (e->is_stopping && !e->is_stopped) {
+    if (e->phase == PHASE_STOPPING) {
         engine_stop(e);
     }
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
     self_settle(e);
@@ -358,7 +358,7 @@ gb_err gb_engine_accepted(gb_engine *e, gb_time_us now, uint8_t role, gb_slice h
                           uint64_t *out)
 {
     engine_at(e, now);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return GB_ECLOSED;
     }
     if (!make_room(e, role)) {
@@ -522,7 +522,7 @@ static void tick_map(gb_engine *e)
 void gb_engine_tick(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
     if (e->has_detector && e->now >= e->tick_at) {
@@ -540,7 +540,7 @@ void gb_engine_tick(gb_engine *e, gb_time_us now)
 
 gb_time_us gb_engine_deadline(const gb_engine *e)
 {
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         /* Links whose end there was no memory to tell of. */
         return e->table.link_count == 0 ? GB_NO_TIME : e->now + ENGINE_RETRY;
     }
@@ -572,7 +572,7 @@ static gb_time_us config_due(gb_engine *e)
 static void flush_work(gb_engine *e)
 {
     engine_settle(e);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
     if (e->rings.is_ring_dirty) {
@@ -615,7 +615,7 @@ static void flush_work(gb_engine *e)
         messaging_work(e);
     }
     at = earlier(at, gb_continuity_confirm(e));
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         leave_reach_neighbours(e);
     }
     at = earlier(at, ring_due(e));
@@ -627,7 +627,7 @@ static void flush_work(gb_engine *e)
     e->next_due = earlier(at, self_refutation_due(e));
     GB_LIST_EACH(node, &e->table.links)
     {
-        if (!e->is_leaving) {
+        if (!engine_is_leaving(e)) {
             break;
         }
         link_touch(link_of(node));
@@ -643,7 +643,7 @@ static void flush_work(gb_engine *e)
         }
         if (link_is_member(link)) {
             feed_link(e, link);
-            if (e->is_leaving) {
+            if (engine_is_leaving(e)) {
                 leave_feed(e, link);
             }
         }
@@ -651,12 +651,12 @@ static void flush_work(gb_engine *e)
             gb_push_share_send(e, link);
         }
     }
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         e->next_due = earlier(e->next_due, leave_check(e));
-    } else if (e->drain.is_draining) {
+    } else if (engine_is_draining(e)) {
         e->next_due = earlier(e->next_due, gb_leave_begins_at(e));
     }
-    if (e->drain.should_leave) {
+    if (e->phase == PHASE_DRAINING_TO_LEAVE) {
         gb_engine_leave(e, e->now);
     }
 }

@@ -460,7 +460,7 @@ gb_err gb_engine_read_lane(const gb_engine *e, gb_time_us now, gb_slice name, gb
 
 bool gb_engine_is_serving(const gb_engine *e)
 {
-    return e->join.is_joined && !e->drain.is_draining && !e->is_stopped;
+    return e->join.is_joined && e->phase == PHASE_RUNNING;
 }
 
 gb_handler_counts gb_engine_handler_counts(const gb_engine *e)

@@ -83,7 +83,7 @@ void gb_catalog_work(gb_engine *e)
         e->catalog.is_dirty = false;
         return;
     }
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         e->catalog.due_at = GB_NO_TIME;
     } else if (publish_all(e, c) == GB_OK) {
         e->catalog.due_at = gb_own_due_at(c);
@@ -146,8 +146,9 @@ static gb_err apply_change(gb_engine *e, const gb_service_change *change, gb_err
     }
     switch (change->kind) {
     case GB_SERVICE_ANNOUNCE:
-        return c->is_leaving || e->drain.is_draining ? GB_ECLOSED
-                                                     : gb_own_announce(e, change->instance, info);
+        return c->is_leaving || e->phase >= PHASE_DRAINING
+                   ? GB_ECLOSED
+                   : gb_own_announce(e, change->instance, info);
     case GB_SERVICE_WITHDRAW:
     case GB_SERVICE_REPORT:
         return change_instance(e, change, info);
@@ -171,7 +172,7 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
     if (change->kind == GB_SERVICE_LEAVE && gb_catalog_of(e) == NULL) {
         return GB_OK;
     }
-    gb_err err = e->is_stopped || e->is_leaving ? GB_ECLOSED : apply_change(e, change, info);
+    gb_err err = engine_is_ending(e) ? GB_ECLOSED : apply_change(e, change, info);
     if (err == GB_OK) {
         gb_catalog_work(e);
     } else if (info != NULL && info->text[0] == '\0') {
@@ -201,7 +202,7 @@ void gb_catalog_hand_over(gb_engine *e)
 gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (snapshot.len == 0) {
@@ -245,7 +246,7 @@ gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes 
     if (gb_catalog_of(e) != NULL && (err == GB_OK || err == GB_ENOMEM)) {
         gb_mirror_note_host_tags(e, changes);
     }
-    if (e->catalog.is_dirty && !e->is_stopped) {
+    if (e->catalog.is_dirty && !engine_is_stopped(e)) {
         if (gb_catalog_of(e) != NULL) {
             gb_catalog_of(e)->have_tags_changed = true;
         }

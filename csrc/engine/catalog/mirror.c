@@ -354,7 +354,7 @@ void gb_mirror_check(const gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
     GB_ASSERT(c->mirror_count <= GB_TAGS_MAX);
-    if (c->have_tags_changed || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+    if (c->have_tags_changed || engine_is_ending(e) || e->own.kept != NULL) {
         return;
     }
     for (uint32_t i = 0; i < c->mirror_count; i++) {

@@ -539,7 +539,7 @@ static void check_own_instance(const gb_engine *e, const gb_own_instance *own)
         GB_ASSERT(best->key < in->health || !has_lesser_id(&own->candidate, best));
     }
     /* A leave ends the publishing, and a change of generation interrupts it. */
-    if (own->is_outdated || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+    if (own->is_outdated || engine_is_ending(e) || e->own.kept != NULL) {
         return;
     }
     const gb_record *published =

@@ -19,6 +19,7 @@
 #include "engine/core/base.h"
 #include "engine/core/timeline.h"
 #include "engine/core/dial_reason.h"
+#include "engine/core/phase.h"
 #include "engine/core/protocol_error.h"
 #include "engine/core/shared_limits.h"
 #include "engine/core/slot_set.h"
@@ -211,17 +212,17 @@ struct gb_engine {
     uint8_t address_count;
 
     gb_participant *self; /* changes with the generation */
+
+    /* core/phase.c */
+    gb_phase phase;
+    gb_end_cause end_cause;
+
     /* messaging/drain.c: from the request to leave on */
     struct {
-        bool is_draining;
-        bool should_leave;    /* the engine leaves by itself afterwards, and not its driver */
         bool has_no_handlers; /* the host will answer no more calls */
         gb_time_us deadline;
         gb_time_us seeds_dialled_at; /* session/last_holder.c; GB_NO_TIME: none was */
     } drain;
-    bool is_leaving;
-    bool is_stopping; /* stop after the present event */
-    bool is_stopped;
     gb_time_us leave_deadline;
     gb_time_us leave_progress_at; /* when the leave was last sent to one more member */
     bool wants_exchange;          /* a link may want one */
@@ -605,6 +606,25 @@ void engine_want_generation(gb_engine *e, uint64_t generation);
 void gb_engine_note_renewal(gb_engine *e, const gb_link *link, const char *reason);
 /* Our incarnation must become greater than that one. */
 void self_refute(gb_engine *e, uint64_t incarnation);
+/* Whether it finishes its calls before a leave. */
+static inline bool engine_is_draining(const gb_engine *e)
+{
+    return e->phase == PHASE_DRAINING || e->phase == PHASE_DRAINING_TO_LEAVE;
+}
+/* Whether it is too late for the host's commands, whatever the cause. */
+static inline bool engine_is_ending(const gb_engine *e)
+{
+    return e->phase >= PHASE_LEAVING;
+}
+/* Whether it has published its leave. That still holds while and after it stops. */
+static inline bool engine_is_leaving(const gb_engine *e)
+{
+    return e->end_cause == END_LEAVE;
+}
+static inline bool engine_is_stopped(const gb_engine *e)
+{
+    return e->phase == PHASE_STOPPED;
+}
 /* When an accusation of us is to be refuted; GB_NO_TIME: none stands. */
 static inline gb_time_us self_refutation_due(const gb_engine *e)
 {

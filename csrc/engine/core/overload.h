@@ -28,7 +28,7 @@ static inline void overload_note_timer(gb_engine *e, gb_time_us due)
  * updates, and needs no new link when a member fails. A leaving node has a deadline. */
 static inline bool overload_defers_work(const gb_engine *e)
 {
-    return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
+    return e->now < e->overloaded_until && !e->rings.is_mesh && !engine_is_leaving(e);
 }
 
 /* When to give up on an answer that is due at `due`. It may be waiting in this node's own socket,

@@ -198,5 +198,5 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer *peer)
 
 bool gb_link_has_leaver(const gb_engine *e, const gb_link *link)
 {
-    return e->is_leaving || link->peer->status == GB_STATUS_LEFT;
+    return engine_is_leaving(e) || link->peer->status == GB_STATUS_LEFT;
 }

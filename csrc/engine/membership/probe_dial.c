@@ -246,7 +246,7 @@ static void on_older_generation(gb_engine *e, gb_probe_op *op, const gb_link *li
 static void on_answered(gb_engine *e, gb_probe_op *op, const gb_link *link)
 {
     gb_peer *target = gb_probe_op_target(e, op);
-    if (target != NULL && !e->is_stopped) {
+    if (target != NULL && !engine_is_stopped(e)) {
         peer_proved_diallable(e, target, link);
     }
     /* If an earlier dial has not even connected, its SYN was lost. */

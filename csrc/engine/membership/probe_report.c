@@ -90,7 +90,7 @@ static void resolve_name_conflict(gb_engine *e, const gb_probe_op *op, uint8_t o
         gb_event event = event_make(e, GB_EVENT_REPLACED);
         event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
         effect_notify(e, &event);
-        e->is_stopping = true;
+        gb_phase_advance(e, PHASE_STOPPING);
         return;
     }
     gb_engine_note_renewal(e, link_find(e, op->link),
@@ -133,7 +133,7 @@ static void report(gb_engine *e, const gb_probe_op *op, uint8_t outcome, uint64_
  * carries no gossip. */
 static bool needs_visit(const gb_engine *e, const gb_peer *target)
 {
-    if (!e->join.is_joined || e->is_leaving || target->dialling != NULL) {
+    if (!e->join.is_joined || engine_is_leaving(e) || target->dialling != NULL) {
         return false;
     }
     if (target->link != NULL) {
@@ -219,7 +219,7 @@ static bool should_keep(const gb_engine *e, const gb_probe_op *op)
 void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
 {
     GB_ASSERT(op->state != PROBE_NEW);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         gb_probe_op_close(e, op);
         return;
     }

@@ -36,7 +36,7 @@ gb_err engine_publish_self(gb_engine *e)
                       (e->keeps_no_config ? GB_NODE_RECORD_KEEPS_NO_CONFIG : 0) |
                       (e->config != NULL ? GB_NODE_RECORD_HOLDS_CONFIG : 0) |
                       (e->shared.is_kept ? GB_NODE_RECORD_HOLDS_SHARED : 0) |
-                      (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
+                      (engine_is_leaving(e) ? GB_NODE_RECORD_LEFT : 0) |
                       (takes_calls ? GB_NODE_RECORD_TAKES_CALLS : 0) |
                       (takes_calls && !e->calls.hides_batches ? GB_NODE_RECORD_TAKES_BATCHES : 0) |
                       (takes_calls && !e->rings.ignores_zones ? GB_NODE_RECORD_FOLLOWS_ZONES : 0)),

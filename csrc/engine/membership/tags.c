@@ -65,7 +65,7 @@ static gb_err check_room(const gb_engine *e, const gb_tag_changes *changes)
 static gb_err begin_change(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    return e->is_stopped || e->is_leaving ? GB_ECLOSED : self_publish_kept(e);
+    return engine_is_ending(e) ? GB_ECLOSED : self_publish_kept(e);
 }
 
 gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)

@@ -84,7 +84,7 @@ uint8_t *channel_grow(gb_out *buffer, size_t size)
 
 void gb_channel_dial(gb_engine *e, gb_peer *peer)
 {
-    if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
+    if (peer->link == NULL && peer->dialling == NULL && !engine_is_leaving(e)) {
         (void)ring_dial(e, peer, DIAL_FOR_CALL);
     }
 }

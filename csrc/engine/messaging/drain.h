@@ -7,7 +7,7 @@
 #include <goferbroke/engine.h>
 
 /* When the drain ends, unless something happens first; not after e->now if it has ended. Only while
- * e->drain.is_draining. */
+ * the engine is draining. */
 gb_time_us gb_drain_ends_at(const gb_engine *e);
 
 #endif

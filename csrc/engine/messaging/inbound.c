@@ -331,7 +331,7 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
     }
     /* A draining node refuses calls from other members. It accepts its own, because a handler that
      * is still running may need them. */
-    if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
+    if (in->kind != GB_CALL_RECEIPT && e->phase >= PHASE_DRAINING && in->parent != 0) {
         return GB_ENO_HANDLER;
     }
     if (in->kind == GB_CALL_REQUEST &&

@@ -234,7 +234,7 @@ gb_err gb_emit_check(const gb_call *given, gb_call *call, gb_err_info *info)
 /* Whether the engine can send a call with this payload now. */
 static gb_err prepare(gb_engine *e, const gb_call *call)
 {
-    if (e->is_stopped || e->is_leaving || (e->features & GB_FEATURE_CALLS) == 0) {
+    if (engine_is_ending(e) || (e->features & GB_FEATURE_CALLS) == 0) {
         return GB_ECLOSED;
     }
     if (call->payload.len > e->settings.value_size_max) {

@@ -336,7 +336,7 @@ static void advance_early_receipt(gb_engine *e, gb_outbound *call, gb_sync_stage
 static bool must_wait_for_timeline(const gb_engine *e, const gb_outbound *call)
 {
     const gb_timeline *t = &e->timeline;
-    return call->message.kind == GB_CALL_RECEIPT && !e->is_leaving &&
+    return call->message.kind == GB_CALL_RECEIPT && !engine_is_leaving(e) &&
            (gb_timeline_is_in_doubt(t) ||
             (call->is_shared && gb_timeline_is_catching_up(t) && e->rings.alive_count > 0));
 }

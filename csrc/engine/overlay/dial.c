@@ -88,7 +88,7 @@ static bool race_advance(gb_engine *e, gb_peer *peer)
     gb_node_record memory;
     const gb_address *addresses;
     uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    if (latest->dial.untried_count == 0 || count == 0 || e->is_stopped) {
+    if (latest->dial.untried_count == 0 || count == 0 || engine_is_stopped(e)) {
         return false;
     }
     uint8_t index = (uint8_t)((latest->dial.address_index + 1) % count);
@@ -250,7 +250,7 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
             continue;
         }
         *has_all_neighbours = false;
-        if (peer->dialling != NULL || e->is_leaving) { /* session/leave.c dials then */
+        if (peer->dialling != NULL || engine_is_leaving(e)) { /* session/leave.c dials then */
             continue;
         }
         gb_time_us at = plan_dial(e, peer);
@@ -290,7 +290,7 @@ static gb_time_us renew_next_link(gb_engine *e)
             next = link->peer;
         }
     }
-    if (next == NULL || e->is_leaving) {
+    if (next == NULL || engine_is_leaving(e)) {
         return GB_NO_TIME;
     }
     bool has_dialled = next->dial_at <= e->now && ring_dial(e, next, DIAL_FOR_RING);

@@ -325,7 +325,7 @@ void ring_update(gb_engine *e)
     e->rings.mesh_at = may_be_mesh && !e->rings.is_mesh
                            ? earlier(e->rings.mesh_at, e->now + RING_HYSTERESIS_TIME)
                            : GB_NO_TIME;
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
     if (e->rings.is_mesh) {
@@ -378,7 +378,7 @@ static bool is_next_to_us(const gb_engine *e, const gb_peer *peer)
 static bool are_plain_rings(const gb_engine *e, const gb_peer *peer)
 {
     return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer->is_passed_over &&
-           !e->is_stopped && e->rings.alive_count > 1 &&
+           !engine_is_stopped(e) && e->rings.alive_count > 1 &&
            !(e->has_detector && (e->rings.blind_count > 0 || !peer_has_detector(peer)));
 }
 
@@ -419,9 +419,9 @@ static bool is_among_detectors(const gb_engine *e)
 
 void gb_ring_member_changed(gb_engine *e, const gb_peer *before, const gb_peer *peer)
 {
-    if (e->rings.is_ring_dirty || e->rings.is_mesh || e->is_leaving || e->is_stopped ||
-        peer->is_wanted || peer->link != NULL || is_next_to_us(e, peer) ||
-        gb_zones_have_neighbour(e, peer) || !is_among_detectors(e)) {
+    if (e->rings.is_ring_dirty || e->rings.is_mesh || engine_is_ending(e) || peer->is_wanted ||
+        peer->link != NULL || is_next_to_us(e, peer) || gb_zones_have_neighbour(e, peer) ||
+        !is_among_detectors(e)) {
         e->rings.is_ring_dirty = true;
         return;
     }
@@ -440,7 +440,7 @@ void gb_ring_member_changed(gb_engine *e, const gb_peer *before, const gb_peer *
 void ring_check(const gb_engine *e)
 {
     gb_ring_order_check(e);
-    if (e->rings.is_ring_dirty || e->is_leaving || e->is_stopped) {
+    if (e->rings.is_ring_dirty || engine_is_ending(e)) {
         return;
     }
     uint32_t alive = 0;

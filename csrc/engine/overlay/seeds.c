@@ -90,7 +90,7 @@ static void sweep_end(gb_engine *e, gb_seed *seed)
 
 static void report_failure(gb_engine *e, gb_seed *seed, gb_err code, gb_slice text)
 {
-    if (code == GB_OK || seed->is_self || e->is_stopped || !is_failure_reported(e, seed)) {
+    if (code == GB_OK || seed->is_self || engine_is_stopped(e) || !is_failure_reported(e, seed)) {
         return;
     }
     /* A member dials a missing seed every second, which would flood the host's events. */
@@ -355,7 +355,7 @@ static GB_NOINLINE gb_time_us dial_due_seeds(gb_engine *e)
 
 gb_time_us join_due(gb_engine *e)
 {
-    if (!e->join.is_joining || e->is_leaving) {
+    if (!e->join.is_joining || engine_is_leaving(e)) {
         return GB_NO_TIME;
     }
     if (e->join.is_joined) {

@@ -180,7 +180,8 @@ static void drop_zones(gb_engine *e)
 
 void zones_work(gb_engine *e)
 {
-    if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME || e->is_leaving) {
+    if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME ||
+        engine_is_leaving(e)) {
         return;
     }
     bool had_zones = e->rings.zones != NULL;

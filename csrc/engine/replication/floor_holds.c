@@ -172,7 +172,7 @@ static void floor_hold_ask_for_delivery(gb_engine *e, gb_floor_hold *hold)
 {
     gb_link *link = floor_hold_link(e, hold);
     /* The PING of a leaving node means that it has sent everything. */
-    if (link == NULL || e->is_leaving) {
+    if (link == NULL || engine_is_leaving(e)) {
         return;
     }
     hold->state = HOLD_PINGED;

@@ -89,7 +89,7 @@ void flow_configure(gb_engine *e, const gb_engine_settings *before)
 /* With nobody else there, nobody can be overloaded. */
 static bool is_active(const gb_engine *e)
 {
-    return !e->settings.is_flow_disabled && e->rings.alive_count > 0 && !e->is_leaving;
+    return !e->settings.is_flow_disabled && e->rings.alive_count > 0 && !engine_is_leaving(e);
 }
 
 void flow_switch(gb_engine *e)

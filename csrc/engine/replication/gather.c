@@ -119,7 +119,7 @@ static GB_NOINLINE gb_time_us advance_gathering(gb_engine *e)
 {
     gb_time_us until = e->gather.began_at + GATHER_TIME;
     const gb_peer *crashed = peer_at(e, e->gather.crashed);
-    if (e->now < until && !e->is_leaving && crashed != NULL &&
+    if (e->now < until && !engine_is_leaving(e) && crashed != NULL &&
         crashed->accuser_count < e->gather.awaited) {
         if (e->gather.state == GATHER_BEGUN) {
             choose_role(e, crashed);

@@ -31,7 +31,7 @@ typedef struct gb_news {
 /* A mesh relays nothing, the trunk ignores zones, and a leaving node uses every link. */
 static inline bool gb_news_is_used(const gb_engine *e)
 {
-    return !e->rings.is_mesh && e->rings.zones == NULL && !e->is_leaving;
+    return !e->rings.is_mesh && e->rings.zones == NULL && !engine_is_leaving(e);
 }
 /* Classifies the records of a lane that follow version `before`. */
 gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before);

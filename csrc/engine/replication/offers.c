@@ -139,7 +139,7 @@ bool gb_offers_ask(gb_engine *e, gb_link *link, const gb_participant *p, size_t 
                    const gb_selection *selection)
 {
     /* A leave has a deadline, and may carry the only copies. */
-    if ((link->features & GB_FEATURE_OFFERS) == 0 || e->is_leaving) {
+    if ((link->features & GB_FEATURE_OFFERS) == 0 || engine_is_leaving(e)) {
         return false;
     }
     gb_record *first = gb_map_select_first(p, GB_LANE_SYSTEM, selection);

@@ -245,7 +245,7 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane)
 {
     const gb_timeline *t = &e->timeline;
     const gb_link_continuity *c = &link->continuity;
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return false; /* this may be the only copy */
     }
     if ((c->compared_lanes & GB_LANE_BIT(lane)) != 0) {

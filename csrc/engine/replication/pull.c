@@ -115,7 +115,7 @@ void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor 
 
 void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 {
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return; /* the leave would send the lane again, from its start */
     }
     gb_lane_entry entry;
@@ -206,7 +206,7 @@ void pull_link_lost(gb_engine *e, gb_link *link)
         return;
     }
     release_pulls(e, link);
-    if (!e->is_stopped) {
+    if (!engine_is_stopped(e)) {
         gossip_want_elsewhere(e, link->id);
     }
 }

@@ -97,7 +97,7 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
         return;
     }
     /* The trees break when many nodes leave together, and a leaver may be gone before a GRAFT. */
-    bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
+    bool is_flooded = is_newcomer || (engine_is_leaving(e) && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
     bool is_premature = is_newcomer && link_awaits_members(link);
     if (!is_known || is_premature || (know_is_lazy(link, p->slot) && !is_flooded) ||

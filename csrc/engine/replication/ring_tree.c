@@ -215,7 +215,7 @@ static void ask_for_announcements(gb_engine *e, bool wants_all)
 void ring_tree_work(gb_engine *e)
 {
     e->tree.look_at = GB_NO_TIME;
-    if (e->is_leaving || e->is_stopped) {
+    if (engine_is_ending(e)) {
         return;
     }
     gb_time_us settled_at = e->rings.changed_at + RING_SETTLE_TIME;

@@ -276,7 +276,7 @@ static gb_peer *pick_live(gb_engine *e)
 
 void paper_round(gb_engine *e)
 {
-    if (!e->join.is_joined || e->is_leaving) {
+    if (!e->join.is_joined || engine_is_leaving(e)) {
         return;
     }
     uint32_t count = e->settings.exchanges_per_round;

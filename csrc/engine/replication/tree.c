@@ -259,7 +259,7 @@ void push_link_lost(gb_engine *e, const gb_link *lost)
             e->scratch[e->scratch_capacity - quiet] = slot;
         }
     }
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
     /* Whoever is itself fed by us has nothing to give, and nobody sees who that is. All are asked

@@ -145,7 +145,8 @@ static gb_time_us ping_due_at(const gb_engine *e)
 gb_time_us gb_continuity_confirm(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    if (e->is_leaving || t->state == TIMELINE_FORKED || t->generation != e->self->generation) {
+    if (engine_is_leaving(e) || t->state == TIMELINE_FORKED ||
+        t->generation != e->self->generation) {
         return GB_NO_TIME;
     }
     gb_time_us mark_at = e->shared.is_used ? gb_reissue_mark(e) : GB_NO_TIME;
@@ -381,7 +382,7 @@ static gb_time_us advance_timeline(gb_engine *e)
         }
         break;
     case TIMELINE_FORKED:
-        return e->is_leaving ? GB_NO_TIME : advance_fork(e);
+        return engine_is_leaving(e) ? GB_NO_TIME : advance_fork(e);
     case TIMELINE_REISSUING:
         if (gb_reissue_unconfirmed(e) != GB_OK) {
             return e->now + ENGINE_RETRY;
@@ -399,7 +400,7 @@ static gb_time_us advance_timeline(gb_engine *e)
 
 static GB_NOINLINE gb_time_us advance_all(gb_engine *e)
 {
-    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks(e);
+    gb_time_us due_at = engine_is_leaving(e) ? GB_NO_TIME : advance_checks(e);
     gb_timeline_sum_up(e);
     due_at = earlier(due_at, advance_timeline(e));
     GB_LIST_EACH(node, &e->table.links)

@@ -171,7 +171,7 @@ static void receive_offer(gb_engine *e, gb_link *link, const gb_frame *frame)
 static void answer_ping(gb_engine *e, gb_link *link, uint32_t request_id)
 {
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PONG, request_id));
-    if (e->is_leaving && link_is_member(link)) {
+    if (engine_is_leaving(e) && link_is_member(link)) {
         leave_pinged(e, link);
     }
 }
@@ -438,7 +438,7 @@ void receive_bytes(gb_engine *e, gb_link *link, gb_slice bytes)
         }
         e->stats.frames_received += link->role == GB_ROLE_CLIENT ? 0 : 1;
         receive_frame(e, link, &frame);
-        if (e->is_stopped) {
+        if (engine_is_stopped(e)) {
             return;
         }
     }

@@ -233,7 +233,7 @@ static void meet_namesake(gb_engine *e, gb_link *link, const gb_hello *hello)
         event.text = gb_slice_from_str("a node with this name is already in the cluster");
     }
     effect_notify(e, &event);
-    e->is_stopping = true;
+    gb_phase_advance(e, PHASE_STOPPING);
 }
 
 /* Keeps a copy of the HELLO. Returns false if the link has failed. */
@@ -490,7 +490,7 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
         reject(e, link, GB_EREJECTED_NETWORK, 0, mismatch);
         return;
     }
-    if (e->is_leaving && !is_known_member(e, &hello)) {
+    if (engine_is_leaving(e) && !is_known_member(e, &hello)) {
         reject(e, link, GB_EREJECTED_FULL, 0, "this node is leaving");
         return;
     }
@@ -522,11 +522,12 @@ void handshake_bye(gb_engine *e, gb_link *link, const gb_notice *notice)
 {
     /* The caller knows another process by our name. Only as an acceptor can it make us wait while
      * it probes that process. */
-    if (notice->code == GB_EREJECTED_NAME_IN_USE && !link->is_dialled && !e->is_leaving &&
+    if (notice->code == GB_EREJECTED_NAME_IN_USE && !link->is_dialled && !engine_is_leaving(e) &&
         link->peer != NULL && link->peer->dialling == NULL) {
         (void)ring_dial(e, link->peer, DIAL_FOR_VISIT);
     }
-    if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 && !e->is_leaving) {
+    if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 &&
+        !engine_is_leaving(e)) {
         take_later_generation(e, link, notice->generation);
     }
 }
@@ -680,7 +681,7 @@ static void refused_for_good(gb_engine *e, const gb_link *link, const gb_notice 
     event.host = gb_slice_from_str(link->dial.dial_host);
     event.port = link->dial.dial_port;
     effect_notify(e, &event);
-    e->is_stopping = true;
+    gb_phase_advance(e, PHASE_STOPPING);
 }
 
 void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
@@ -696,7 +697,7 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
         link->doom_cause = GB_CLOSE_PROTOCOL;
         return; /* whoever it is, it is not the one that we looked for */
     }
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return; /* with a higher generation it would take the name from its successor */
     }
     gb_identity_rejected(e, link, &notice);

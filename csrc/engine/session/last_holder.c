@@ -26,7 +26,8 @@ static bool has_changed_config(const gb_engine *e)
 void gb_last_holder_dial_seeds(gb_engine *e)
 {
     e->drain.seeds_dialled_at = GB_NO_TIME;
-    if (e->is_stopped || !e->join.is_joining || !(e->shared.is_used || has_changed_config(e))) {
+    if (engine_is_stopped(e) || !e->join.is_joining ||
+        !(e->shared.is_used || has_changed_config(e))) {
         return;
     }
     for (uint32_t i = 0; i < e->join.seed_count && e->table.dial_count < GB_SEED_DIALS_MAX; i++) {

@@ -281,7 +281,7 @@ static void report_to_clients(gb_engine *e, const gb_event *left, bool loses_dat
 
 gb_time_us leave_check(gb_engine *e)
 {
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return GB_NO_TIME;
     }
     uint32_t acknowledged = count_acknowledged(e);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* leave.h: leaving the cluster. These functions may be called only while e->is_leaving. */
+/* leave.h: leaving the cluster. These functions may be called only while engine_is_leaving. */
 #ifndef GB_ENGINE_SESSION_LEAVE_H
 #define GB_ENGINE_SESSION_LEAVE_H
 

@@ -43,8 +43,8 @@
 static void end_at_stop(gb_engine *e, gb_link *link)
 {
     if (link->state == LINK_OPEN) {
-        link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
-                 e->is_leaving ? "left" : "stopped");
+        link_bye(e, link, GB_CLOSE_BY_US, engine_is_leaving(e) ? GB_OK : GB_ECLOSED,
+                 engine_is_leaving(e) ? "left" : "stopped");
     } else {
         link_close(e, link, GB_CLOSE_BY_US);
     }
@@ -52,7 +52,7 @@ static void end_at_stop(gb_engine *e, gb_link *link)
 
 void engine_stop(gb_engine *e)
 {
-    e->is_stopped = true;
+    gb_phase_advance(e, PHASE_STOPPED);
     e->join.is_joining = false;
     if (e->calls.state != NULL) {
         messaging_stop(e);
@@ -136,7 +136,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     }
     if (sibling != NULL) {
         /* If the one that was to stay has gone, those that remain settle it anew. */
-        gb_link *third = e->is_stopped ? NULL : link_sibling(e, sibling);
+        gb_link *third = engine_is_stopped(e) ? NULL : link_sibling(e, sibling);
         if (third != NULL) {
             resolve_duplicate(e, third->id > sibling->id ? third : sibling,
                               third->id > sibling->id ? sibling : third);
@@ -146,7 +146,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     peer_was_heard(e, peer, link->heard_at);
     bool is_cut = cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED;
     peer->is_link_lost = is_cut && peer->is_wanted;
-    if (e->has_detector && !e->is_stopped) {
+    if (e->has_detector && !engine_is_stopped(e)) {
         gb_event event = event_make(e, GB_EVENT_LINK_CLOSED);
         event.name = peer_name(e, peer);
         event.generation = peer->generation;

@@ -106,7 +106,7 @@ static gb_peer *search_visited(gb_engine *e)
  * it is likelier to answer, and after a split it is who knows the same part of the cluster. */
 static void visit_random(gb_engine *e)
 {
-    if (e->is_leaving || !e->join.is_joined) {
+    if (engine_is_leaving(e) || !e->join.is_joined) {
         return;
     }
     gb_peer *drawn = draw_unaccused(e);

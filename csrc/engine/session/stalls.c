@@ -57,7 +57,7 @@ static void report(gb_engine *e, const gb_peer *peer, gb_stall_streak *streak)
 
 void stalls_link_closed(gb_engine *e, const gb_link *link, const gb_link *sibling, uint8_t cause)
 {
-    if (e->is_stopped || link->nat.route == LINK_RELAYED) {
+    if (engine_is_stopped(e) || link->nat.route == LINK_RELAYED) {
         return; /* the silence of a relayed link may be the relay's */
     }
     gb_stall_streak *streak = streak_find(e, link->peer);

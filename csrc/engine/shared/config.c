@@ -196,7 +196,7 @@ gb_err gb_engine_set_config(gb_engine *e, gb_time_us now, gb_slice key, gb_slice
 {
     engine_at(e, now);
     gb_cluster_config *c = e->config;
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (c == NULL || gb_cluster_key_refusal(key, text) != NULL ||
@@ -247,7 +247,7 @@ static gb_time_us keep_published(gb_engine *e, bool has_lanes)
         rescan(e);
     }
     c->is_dirty = false;
-    if (!e->join.is_joined || e->is_leaving) {
+    if (!e->join.is_joined || engine_is_leaving(e)) {
         return GB_NO_TIME;
     }
     /* During a change of generation, the former lane is still being published again. */

@@ -400,7 +400,7 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
      * Before the sync it does not, and the greater stamp wins as usual. */
     bool is_former = gb_values_is_own(e, write->id) ||
                      (e->sync.is_synced && gb_slice_equal(write->writer, engine_name(e)));
-    if (!is_former || e->is_leaving) {
+    if (!is_former || engine_is_leaving(e)) {
         return false;
     }
     const gb_record *own =

@@ -517,7 +517,7 @@ bool gb_values_is_pulling(const gb_engine *e)
 static bool must_defer_review(const gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    if (!t->has_unconfirmed_ids || e->is_leaving) {
+    if (!t->has_unconfirmed_ids || engine_is_leaving(e)) {
         return false;
     }
     /* No further link may ever come, so this wait ends when memory needs a purge. */
@@ -555,7 +555,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         return e->now + ENGINE_RETRY;
     }
     gb_shared_values *v = gb_values_of(e);
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return GB_NO_TIME;
     }
     gb_departed_announce(e);

@@ -130,7 +130,7 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
 /* Whether gb_values_work has more to do at once. */
 static inline bool gb_values_are_dirty(const gb_engine *e)
 {
-    return !e->is_leaving && (gb_values_of(e) == NULL || gb_values_of(e)->needs_rescan);
+    return !engine_is_leaving(e) && (gb_values_of(e) == NULL || gb_values_of(e)->needs_rescan);
 }
 /* `has_lanes`: this node has caught up with the cluster's system lanes. Returns when to call it
  * again if nothing changes before. */

@@ -268,7 +268,7 @@ static gb_err write_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_slic
     if (!e->shared.is_kept) {
         return gb_err_info_set(info, GB_EINVAL, 0, "the engine keeps no shared values");
     }
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return gb_err_info_set(info, GB_ECLOSED, 0, "the node has stopped");
     }
     gb_err err = check_write(group, key, type, value, info);

@@ -67,7 +67,7 @@ static void prepare(gb_engine *e, gb_link *carrier, const gb_peer *peer, const g
     /* Both sides may have asked, so the names decide who sends HELLO. */
     bool is_dialler = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
     gb_link *link;
-    if (!carrier->is_dialled || has_link || e->is_leaving || is_punching(e, peer) ||
+    if (!carrier->is_dialled || has_link || engine_is_leaving(e) || is_punching(e, peer) ||
         e->table.dial_count >= GB_DIALS_MAX ||
         link_open(e, GB_ROLE_MEMBER, is_dialler ? PURPOSE_RING : PURPOSE_ACCEPTED, &link) !=
             GB_OK) {

@@ -136,7 +136,7 @@ gb_time_us gb_dial_back_due(gb_engine *e, gb_link *link)
         return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
     }
     link->dial.owes_dial_back = false;
-    if (is_unproved(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
+    if (is_unproved(peer) && peer->status != GB_STATUS_LEFT && !engine_is_leaving(e)) {
         probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
     }
     return GB_NO_TIME;

@@ -198,7 +198,7 @@ static void update_attempts(gb_engine *e)
 void traversal_work(gb_engine *e)
 {
     e->nat.due_at = GB_NO_TIME;
-    if (e->is_leaving || (e->features & GB_FEATURE_TRAVERSAL) == 0) {
+    if (engine_is_leaving(e) || (e->features & GB_FEATURE_TRAVERSAL) == 0) {
         return;
     }
     gb_time_us next = earlier(reachability_due(e), punch_due(e));

@@ -190,7 +190,7 @@ void tunnel_feed(gb_engine *e)
 
 static bool has_room(const gb_engine *e, const gb_link *carrier)
 {
-    return e->nat.may_relay && !e->is_leaving && link_is_carrier(carrier) &&
+    return e->nat.may_relay && !engine_is_leaving(e) && link_is_carrier(carrier) &&
            e->nat.tunnel_count < TUNNELS_MAX && carrier->nat.tunnel_count < TUNNELS_PER_LINK_MAX;
 }
 

@@ -491,7 +491,7 @@ static gb_time_us leave(chat *c)
     gb_time_us began_at = w->now;
     gb_engine_leave(sender_of(c), w->now);
     world_flush(w, c->sender);
-    while (!sender_of(c)->is_leaving && w->now < began_at + 30 * WORLD_S) {
+    while (!engine_is_leaving(sender_of(c)) && w->now < began_at + 30 * WORLD_S) {
         world_run(w, 10 * WORLD_MS);
     }
     return w->now - began_at;

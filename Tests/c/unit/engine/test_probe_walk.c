@@ -160,7 +160,7 @@ GB_TEST(probe_walk, every_probe_ends_whatever_happens_to_it)
         }
         prober_wait(&p, 20 * WORLD_S);
         /* An engine that has yielded its name runs no timers. */
-        expect_true(p.engine->is_stopped || p.engine->probing.probe_count == 0);
+        expect_true(engine_is_stopped(p.engine) || p.engine->probing.probe_count == 0);
         prober_close(&p);
     }
 }
