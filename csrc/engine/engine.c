@@ -115,7 +115,7 @@ void engine_settle(gb_engine *e)
     GB_LIST_EACH(node, &e->table.touched)
     {
         gb_link *link = GB_CONTAINER_OF(node, gb_link, touched);
-        if (link->is_doomed && link->is_counted) {
+        if (link->is_doomed && link_is_client(link)) {
             link_close(e, link, link->doom_cause);
         }
     }
@@ -386,11 +386,9 @@ void gb_engine_connected(gb_engine *e, gb_time_us now, uint64_t id)
     if (link == NULL || link->state != LINK_DIALLING) {
         return;
     }
-    e->table.dial_count--;
     link->nat.round_trip_us = (uint32_t)earlier(e->now - link->opened_at, ENGINE_S);
     /* One side of a hole punch acts as the acceptor. */
-    link->state = link->is_dialled ? LINK_HELLO_SENT : LINK_HELLO_WAIT;
-    link->opened_at = e->now;
+    gb_link_enter(e, link, link->is_dialled ? LINK_HELLO_SENT : LINK_HELLO_WAIT);
     link->heard_at = e->now;
     gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
     if (link->is_dialled) {

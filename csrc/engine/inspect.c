@@ -225,7 +225,7 @@ static void check_link_lists(const gb_engine *e)
     uint32_t count = 0;
     ENGINE_EACH_LINK(e, link)
     {
-        GB_ASSERT(!link->is_counted && link_find(e, link->id) == link);
+        GB_ASSERT(!link_is_client(link) && link_find(e, link->id) == link);
         count++;
     }
     ENGINE_EACH_CLIENT(e, link)
@@ -250,7 +250,7 @@ void gb_engine_check(const gb_engine *e)
     for (uint32_t i = 0; i < e->table.link_count; i++) {
         const gb_link *link = e->table.link_index[i].link;
         client_links += link->role == GB_ROLE_CLIENT ? 1 : 0;
-        clients += link->role == GB_ROLE_CLIENT && link->is_counted ? 1 : 0;
+        clients += link_is_client(link) ? 1 : 0;
         dials += link->state == LINK_DIALLING ? 1 : 0;
         GB_ASSERT(link->id <= e->table.link_no);
         if (link->peer != NULL) {

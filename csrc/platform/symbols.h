@@ -206,7 +206,6 @@
 #define link_fail gb_internal_link_fail
 #define link_find gb_internal_link_find
 #define link_free gb_internal_link_free
-#define link_leave_state gb_internal_link_leave_state
 #define link_observed_host gb_internal_link_observed_host
 #define link_open gb_internal_link_open
 #define link_pong gb_internal_link_pong

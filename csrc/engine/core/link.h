@@ -17,6 +17,7 @@
 #define ENGINE_BUSY_ROUNDS 3u
 #define ENGINE_BUSY_BYTES 256u
 
+/* Only gb_link_enter changes it. */
 typedef enum gb_link_state {
     LINK_DIALLING,   /* the driver dials */
     LINK_HELLO_SENT, /* connected, WELCOME awaited */
@@ -89,7 +90,6 @@ typedef struct gb_link {
     uint8_t role;
     bool is_dialled; /* by us */
     bool is_doomed;  /* close it after the present event */
-    bool is_counted; /* in client_count */
     bool is_parent;  /* somebody's news came through it */
     bool is_lazy;    /* along it nobody is pushed whose entry does not say otherwise */
     bool is_gone;    /* the driver has closed it, was told to, or never heard of it */
@@ -330,6 +330,11 @@ bool link_encoded(gb_engine *e, gb_link *link, gb_err err);
 static inline bool link_is_member(const gb_link *link)
 {
     return link->state == LINK_OPEN && link->role == GB_ROLE_MEMBER && !link->is_doomed;
+}
+/* Whether it belongs to an admitted client, and so counts against the limit on clients. */
+static inline bool link_is_client(const gb_link *link)
+{
+    return link->state == LINK_OPEN && link->role == GB_ROLE_CLIENT;
 }
 /* Whether punches can be timed and tunnels carried over it. NULL is allowed. */
 static inline bool link_is_carrier(const gb_link *link)

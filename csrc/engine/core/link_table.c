@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* link_table.c: allocating, indexing and freeing links. */
+/* link_table.c: allocating, indexing and freeing links, and changing their states. */
 #include "engine/core/link_table.h"
 
 #include "codec/frame.h"
@@ -61,7 +61,7 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **
     link->engine = e;
     link->role = role;
     link->purpose = purpose;
-    link->state = LINK_HELLO_WAIT; /* link_dial says otherwise */
+    link->state = LINK_HELLO_WAIT;
     link->dial.expected_slot = UINT64_MAX;
     link->opened_at = e->now;
     link->heard_at = e->now;
@@ -79,6 +79,47 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **
     gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
     *out = link;
     return GB_OK;
+}
+
+static bool is_legal(gb_link_state from, gb_link_state to)
+{
+    switch (to) {
+    case LINK_DIALLING:
+        return from == LINK_HELLO_WAIT; /* link_open has just created it */
+    case LINK_HELLO_SENT:
+        return from == LINK_DIALLING;
+    case LINK_HELLO_WAIT:
+        return from == LINK_DIALLING; /* one side of a hole punch acts as the acceptor */
+    case LINK_HELD:
+        return from == LINK_HELLO_WAIT;
+    case LINK_WELCOMED:
+        return from == LINK_HELD;
+    case LINK_OPEN:
+        return from == LINK_HELLO_SENT || from == LINK_HELLO_WAIT || from == LINK_WELCOMED;
+    case LINK_CLOSING:
+        return true;
+    }
+    return false;
+}
+
+void gb_link_enter(gb_engine *e, gb_link *link, gb_link_state state)
+{
+    GB_ASSERT(is_legal(link->state, state));
+    e->table.dial_count -= link->state == LINK_DIALLING ? 1 : 0;
+    e->table.client_count -= link_is_client(link) ? 1 : 0;
+    link->state = state;
+    e->table.dial_count += link->state == LINK_DIALLING ? 1 : 0;
+    e->table.client_count += link_is_client(link) ? 1 : 0;
+
+    /* Holding a HELLO must not extend the handshake's timeout, and the code that follows a close
+     * measures how long the attempt took. */
+    if (state != LINK_HELD && state != LINK_CLOSING) {
+        link->opened_at = e->now;
+    }
+    /* Only an admitted peer may make this node buffer large frames. */
+    if (state == LINK_WELCOMED || state == LINK_OPEN) {
+        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+    }
 }
 
 static const gb_link_purpose dial_purposes[DIAL_REASON_COUNT] = {
@@ -99,11 +140,10 @@ gb_link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uint16_t 
         return NULL;
     }
     link->is_dialled = true;
-    link->state = LINK_DIALLING;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.dial_host = gb_alloc_copy(e->allocator, host.base, host.len);
     link->dial.dial_port = port;
     link->dial.reason = (uint8_t)reason;
-    e->table.dial_count++;
     if (link->dial.dial_host == NULL) {
         link_free(e, link);
         return NULL;
@@ -112,20 +152,9 @@ gb_link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uint16_t 
     return link;
 }
 
-void link_leave_state(gb_engine *e, gb_link *link)
-{
-    if (link->state == LINK_DIALLING) {
-        e->table.dial_count--;
-    }
-    if (link->is_counted) {
-        link->is_counted = false;
-        e->table.client_count--;
-    }
-}
-
 void link_free(gb_engine *e, gb_link *link)
 {
-    link_leave_state(e, link);
+    gb_link_enter(e, link, LINK_CLOSING);
     gb_list_remove(&link->node);
     gb_list_remove(&link->touched);
     index_remove(e, link);

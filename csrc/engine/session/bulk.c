@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/session/bulk.h"
 
-#include "codec/frame.h"
+#include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/core/upcalls.h"
 
@@ -15,9 +15,7 @@ bool bulk_is_member(const gb_engine *e, const gb_hello *hello)
 void bulk_open(gb_engine *e, gb_link *link)
 {
     link->role = GB_ROLE_BULK;
-    link->state = LINK_OPEN;
-    link->opened_at = e->now;
-    gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+    gb_link_enter(e, link, LINK_OPEN);
     link_touch(link);
 }
 

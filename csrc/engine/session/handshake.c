@@ -13,6 +13,7 @@
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
+#include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/members.h"
@@ -136,10 +137,7 @@ static void accept_client(gb_engine *e, gb_link *link, const gb_hello *hello)
         return;
     }
     if (send_welcome(e, link, hello)) {
-        link->state = LINK_OPEN;
-        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
-        link->is_counted = true;
-        e->table.client_count++;
+        gb_link_enter(e, link, LINK_OPEN);
         gb_list_remove(&link->node);
         gb_list_push_back(&e->table.clients, &link->node);
     }
@@ -249,7 +247,7 @@ static bool hold(gb_engine *e, gb_link *link, const gb_frame *frame)
         return false;
     }
     link->handshake.held_size = (uint32_t)frame->payload.len;
-    link->state = LINK_HELD;
+    gb_link_enter(e, link, LINK_HELD);
     return true;
 }
 
@@ -271,9 +269,7 @@ static void welcome_held(gb_engine *e, gb_link *link)
     }
     identity_merge(e, link, &identity);
     if (send_welcome(e, link, link->handshake.held)) {
-        link->state = LINK_WELCOMED;
-        link->opened_at = e->now;
-        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+        gb_link_enter(e, link, LINK_WELCOMED);
     }
 }
 

@@ -174,8 +174,7 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
         cause = GB_CLOSE_RELAY;
     }
     gb_link_state state = link->state;
-    link_leave_state(e, link);
-    link->state = LINK_CLOSING;
+    gb_link_enter(e, link, LINK_CLOSING);
     link->is_doomed = false;
     link_touch(link);
     (void)link_tell_close(e, link);
@@ -290,9 +289,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     gb_retention_note_contact(e);
     gb_catalog_mark(e, peer->slot, false); /* the link may show that it runs on this host */
     gb_link *old = peer->link;
-    link->state = LINK_OPEN;
-    gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
-    link->opened_at = e->now;
+    gb_link_enter(e, link, LINK_OPEN);
     link->established_at = e->now;
     link->heard_at = e->now;
     link->peer = peer;

@@ -73,8 +73,7 @@ static void prepare(gb_engine *e, gb_link *carrier, const gb_peer *peer, const g
             GB_OK) {
         return;
     }
-    link->state = LINK_DIALLING;
-    e->table.dial_count++;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.dial_host = gb_alloc_copy(e->allocator, message->host.base, message->host.len);
     if (link->dial.dial_host == NULL) {
         link_free(e, link);

@@ -281,8 +281,7 @@ void tunnel_dial(gb_engine *e, gb_link *carrier, const gb_peer *target)
         return;
     }
     link->is_dialled = true;
-    link->state = LINK_DIALLING;
-    e->table.dial_count++;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.expected_slot = target->slot;
     link->dial.expected_generation = target->generation;
     const gb_tunnel_message open = {
