@@ -41,7 +41,7 @@ void gb_engine_join(gb_engine *e, gb_time_us now)
         (void)gb_shared_end_restore(e); /* or in a later flush */
         e->join.is_joining = true;
         e->join.awaits_seeds = false;
-        e->rings.dial_check_at = e->now;
+        engine_plan(e, JOB_DIALS, e->now);
     }
 }
 
@@ -201,10 +201,10 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
     flow_configure(e, &before);
     gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max,
                       e->settings.tombstone_grace_us);
-    e->rounds.round_at = earlier(e->rounds.round_at, e->now + e->settings.gossip_interval_us);
+    engine_plan(e, JOB_ROUND, e->now + e->settings.gossip_interval_us);
     e->join.revive_at = earlier(e->join.revive_at, e->now + e->settings.reconnect_interval_us);
-    e->retention.departed_check_at = e->now;
-    e->stall_at = e->now;
+    engine_plan(e, JOB_REAP, e->now);
+    engine_plan(e, JOB_STALLED_PULLS, e->now);
     pace_alert(e);
     ENGINE_EACH_LINK(e, link)
     {
@@ -228,7 +228,9 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
     }
     gb_engine_apply_settings(e, e->config != NULL ? &e->config->merged : settings);
     e->tick_us = e->settings.detector_tick_us;
-    e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
+    if (e->has_detector) {
+        engine_plan(e, JOB_DETECTOR_TICK, engine_next_tick(e, e->now));
+    }
 }
 
 void gb_engine_drain(gb_engine *e, gb_time_us now)

@@ -78,13 +78,24 @@
 /* One flush looks again where closing a link gave cause, this often at most. */
 #define ENGINE_FLUSH_PASSES 8u
 
+static bool has_due_flush_job(const gb_engine *e)
+{
+    for (gb_job job = JOB_FIRST_OF_FLUSH; job < JOB_POLL; job++) {
+        if (engine_is_due(e, job)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_unsettled(const gb_engine *e)
 {
     if (engine_is_stopped(e)) {
         return false;
     }
     if (e->phase == PHASE_STOPPING || e->rings.is_ring_dirty || e->probing.is_probe_due ||
-        e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
+        e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e) ||
+        has_due_flush_job(e)) {
         return true;
     }
     return e->table.has_doomed || e->catalog.is_dirty || e->timeline.checks == CHECKS_CHANGED ||
@@ -206,6 +217,21 @@ static gb_err engine_open_map(gb_engine *e, const gb_engine_options *o)
     return engine_publish_self(e);
 }
 
+static void plan_first_jobs(gb_engine *e)
+{
+    for (gb_job job = 0; job < JOB_COUNT; job++) {
+        engine_unplan(e, job);
+    }
+    if (e->has_detector) {
+        engine_plan(e, JOB_DETECTOR_TICK, engine_next_tick(e, e->now));
+    }
+    engine_plan(e, JOB_ROUND, e->now + e->settings.gossip_interval_us);
+    engine_plan(e, JOB_VISIT,
+                e->now + ENGINE_RANDOM_INTERVAL / 2 +
+                    gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL));
+    engine_plan(e, JOB_TREE, e->now);
+}
+
 gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engine **out,
                       gb_err_info *info)
 {
@@ -233,13 +259,9 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     gb_list_init(&e->table.links);
     gb_list_init(&e->table.clients);
     gb_list_init(&e->table.touched);
-    e->i_have_at = GB_NO_TIME;
-    e->stall_at = GB_NO_TIME;
-    e->links_look_at = GB_NO_TIME;
     gb_list_init(&e->probing.probes);
     gb_list_init(&e->nat.attempts);
     gb_list_init(&e->nat.tunnels);
-    e->nat.due_at = GB_NO_TIME;
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     gb_timeline_init(&e->timeline, options->generation);
@@ -249,8 +271,6 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
                   GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | GB_FEATURE_FORGET |
                   (e->has_detector ? GB_FEATURE_SKIP : 0);
-    e->calls.due_at = GB_NO_TIME;
-    e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
     e->client_count_max = e->link_count_max / 4;
@@ -259,26 +279,14 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     engine_fill_settings(&e->settings);
     flow_init(e);
     e->rings.is_mesh = true;
-    e->rings.mesh_at = GB_NO_TIME;
-    e->leave_deadline = GB_NO_TIME;
     e->join.founded_at = GB_NO_TIME;
-    e->join.search_at = GB_NO_TIME;
     e->join.is_seed = (options->join_flags & GB_JOIN_IS_SEED) != 0;
     e->sync.awaited_members = options->minimum_members;
     e->sync.awaits_former = (options->join_flags & GB_JOIN_AWAITS_FORMER_MEMBERS) != 0;
-    e->rounds.round_at = now + e->settings.gossip_interval_us;
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
-    e->rounds.random_at =
-        now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
     e->join.revive_at = now + e->settings.reconnect_interval_us;
     e->tick_us = e->settings.detector_tick_us;
-    e->tick_at = engine_next_tick(e, now);
-    e->expire_at = GB_NO_TIME;
-    e->copies_expire_at = GB_NO_TIME;
-    e->handover_at = GB_NO_TIME;
-    e->tombstones.purge_at = GB_NO_TIME;
-    e->retention.departed_check_at = GB_NO_TIME;
-    e->adoption.verdict_check_at = GB_NO_TIME;
+    plan_first_jobs(e);
 
     err = GB_ENOMEM;
     e->cluster = gb_alloc_copy(allocator, options->cluster.base, options->cluster.len);
@@ -454,7 +462,7 @@ void gb_engine_renew_links(gb_engine *e)
     {
         link_of(node)->dial.is_outdated = true;
     }
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 
 void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, gb_slice text)
@@ -482,39 +490,50 @@ void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, 
 
 static void tick_map(gb_engine *e)
 {
-    if (e->now >= e->expire_at) {
+    if (engine_take_due(e, JOB_EXPIRE_OWN)) {
         uint8_t lane_mask = 0;
         know_before_change(e, e->self);
         gb_time_us next = gb_map_expire(e->map, e->now, 1000, &lane_mask);
-        e->expire_at =
-            next == GB_NO_TIME ? GB_NO_TIME : (next > e->now ? next : e->now + ENGINE_MS);
+        engine_plan(e, JOB_EXPIRE_OWN, next > e->now ? next : e->now + ENGINE_MS);
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             if ((lane_mask & GB_LANE_BIT(lane)) != 0) {
                 push_own(e, (gb_lane)lane);
             }
         }
     }
-    if (e->now >= e->copies_expire_at) {
+    if (engine_take_due(e, JOB_EXPIRE_COPIES)) {
         gb_map_expire_copies(e->map, e->now, 1000);
         gb_time_us next = gb_map_copies_expire_at(e->map);
-        e->copies_expire_at = next > e->now ? next : e->now + ENGINE_MS;
+        engine_plan(e, JOB_EXPIRE_COPIES, next > e->now ? next : e->now + ENGINE_MS);
     }
-    if (e->now >= e->handover_at) {
+    if (engine_take_due(e, JOB_HANDOVER)) {
         handover_work(e);
     }
-    if (e->now >= e->tombstones.purge_at) {
+    if (engine_take_due(e, JOB_PURGE)) {
         engine_purge(e);
     }
-    if (e->now >= e->retention.departed_check_at) {
+    if (engine_take_due(e, JOB_REAP)) {
         gb_map_expire_graves(e->map, e->now);
-        e->retention.departed_check_at = peer_forget_departed(e);
+        engine_plan(e, JOB_REAP, peer_forget_departed(e));
     }
-    if (e->now >= e->rings.mesh_at) {
-        e->rings.is_ring_dirty = true;
+    if (engine_is_due(e, JOB_MESH)) {
+        e->rings.is_ring_dirty = true; /* ring_update takes the job */
     }
-    if (e->now >= e->adoption.verdict_check_at) {
-        e->adoption.verdict_check_at = peer_believe_verdicts(e);
+    if (engine_take_due(e, JOB_VERDICTS)) {
+        engine_plan(e, JOB_VERDICTS, peer_believe_verdicts(e));
     }
+}
+
+static void tick_detector(gb_engine *e)
+{
+    gb_time_us due_at = e->agenda[JOB_DETECTOR_TICK];
+    engine_unplan(e, JOB_DETECTOR_TICK);
+    gb_event event = event_make(e, GB_EVENT_TICK);
+    effect_notify(e, &event);
+    overload_note_timer(e, due_at + e->tick_us / 8); /* the slack that a driver may take */
+    /* A late tick does not shift the later ones, but missed ticks are not made up for. */
+    gb_time_us next = due_at + e->tick_us;
+    engine_plan(e, JOB_DETECTOR_TICK, next > e->now ? next : engine_next_tick(e, e->now));
 }
 
 void gb_engine_tick(gb_engine *e, gb_time_us now)
@@ -523,15 +542,8 @@ void gb_engine_tick(gb_engine *e, gb_time_us now)
     if (engine_is_stopped(e)) {
         return;
     }
-    if (e->has_detector && e->now >= e->tick_at) {
-        gb_event event = event_make(e, GB_EVENT_TICK);
-        effect_notify(e, &event);
-        overload_note_timer(e, e->tick_at + e->tick_us / 8); /* the slack that a driver may take */
-        /* In step, however late this one is; but not one after the other. */
-        e->tick_at += e->tick_us;
-        if (e->tick_at <= e->now) {
-            e->tick_at = engine_next_tick(e, e->now);
-        }
+    if (engine_is_due(e, JOB_DETECTOR_TICK)) {
+        tick_detector(e);
     }
     tick_map(e); /* the flush sees to the rest */
 }
@@ -542,18 +554,10 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
         /* Links whose end there was no memory to tell of. */
         return e->table.link_count == 0 ? GB_NO_TIME : e->now + ENGINE_RETRY;
     }
-    gb_time_us at = e->has_detector ? e->tick_at : GB_NO_TIME;
-    at = earlier(at, e->expire_at);
-    at = earlier(at, e->copies_expire_at);
-    at = earlier(at, e->handover_at);
-    at = earlier(at, e->tombstones.purge_at);
-    at = earlier(at, e->retention.departed_check_at);
-    at = earlier(at, e->adoption.verdict_check_at);
-    at = earlier(at, e->rings.mesh_at);
-    at = earlier(at, e->leave_deadline);
-    at = earlier(at, e->next_due);
-    at = earlier(at, e->calls.due_at);
-    at = earlier(at, e->catalog.due_at);
+    gb_time_us at = GB_NO_TIME;
+    for (gb_job job = 0; job < JOB_COUNT; job++) {
+        at = earlier(at, e->agenda[job]);
+    }
     return at;
 }
 
@@ -580,17 +584,20 @@ static void flush_work(gb_engine *e)
     if (e->rings.has_seen_zone) {
         zones_work(e);
     }
-    if (e->catalog.is_dirty || e->now >= e->catalog.due_at) {
+    if (e->catalog.is_dirty || engine_is_due(e, JOB_CATALOG)) {
         gb_catalog_work(e);
     }
-    gossip_round(e); /* tau may change with it, and with the next */
+    if (engine_take_due(e, JOB_ROUND)) {
+        gossip_round(e); /* tau may change with it, and with the next */
+    }
+    engine_unplan(e, JOB_POLL);
     gb_time_us at = flow_judge(e);
     at = earlier(at, admit_due(e));
     at = earlier(at, gb_gather_due(e));
     at = earlier(at, push_due(e));
-    at = earlier(at, pull_due(e));
+    pull_due(e);
     at = earlier(at, probe_due(e));
-    at = earlier(at, gossip_due(e));
+    gossip_due(e);
     join_check(e);
     at = earlier(at, join_due(e));
     at = earlier(at, gb_continuity_work(e));
@@ -603,7 +610,7 @@ static void flush_work(gb_engine *e)
     if (e->shared.is_used) {
         at = earlier(at, gb_values_work(e, gb_sync_has_lanes(e, GB_LANE_SYSTEM)));
     }
-    if (e->now >= e->nat.due_at) {
+    if (engine_take_due(e, JOB_NAT)) {
         traversal_work(e);
     }
     if (!e->sync.is_synced) {
@@ -616,13 +623,13 @@ static void flush_work(gb_engine *e)
     if (engine_is_leaving(e)) {
         leave_reach_neighbours(e);
     }
-    at = earlier(at, ring_due(e));
-    if (e->now >= e->tree.look_at) {
+    if (engine_take_due(e, JOB_DIALS)) {
+        ring_due(e);
+    }
+    if (engine_take_due(e, JOB_TREE)) {
         ring_tree_work(e);
     }
-    at = earlier(at, e->tree.look_at);
-    at = earlier(at, e->nat.due_at);
-    e->next_due = earlier(at, self_refutation_due(e));
+    engine_plan(e, JOB_POLL, earlier(at, self_refutation_due(e)));
     GB_LIST_EACH(node, &e->table.links)
     {
         if (!engine_is_leaving(e)) {
@@ -650,9 +657,9 @@ static void flush_work(gb_engine *e)
         }
     }
     if (engine_is_leaving(e)) {
-        e->next_due = earlier(e->next_due, leave_check(e));
+        engine_plan(e, JOB_POLL, earlier(leave_check(e), e->leave_deadline));
     } else if (engine_is_draining(e)) {
-        e->next_due = earlier(e->next_due, gb_leave_begins_at(e));
+        engine_plan(e, JOB_POLL, gb_leave_begins_at(e));
     }
     if (e->phase == PHASE_DRAINING_TO_LEAVE) {
         gb_engine_leave(e, e->now);
@@ -669,14 +676,14 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
         has_work = is_unsettled(e);
     }
     if (has_work) {
-        e->next_due = earlier(e->next_due, e->now + ENGINE_RETRY);
+        engine_plan(e, JOB_POLL, e->now + ENGINE_RETRY);
     }
     GB_LIST_EACH_SAFE(node, next, &e->table.touched)
     {
         gb_link *link = GB_CONTAINER_OF(node, gb_link, touched);
         if (link->state == LINK_CLOSING ? !link_tell_close(e, link)
                                         : link->out.len > 0 && !effect_send(e, link)) {
-            e->next_due = earlier(e->next_due, e->now + ENGINE_RETRY);
+            engine_plan(e, JOB_POLL, e->now + ENGINE_RETRY);
         } else if (link->state == LINK_CLOSING) {
             link_free(e, link);
         } else if (!link->is_doomed) {

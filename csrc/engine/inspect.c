@@ -264,8 +264,8 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(!link->is_doomed ||
                   (e->table.has_doomed && gb_list_node_is_linked(&link->touched)));
         GB_ASSERT(link->tree.i_have_count == 0 || !link_is_member(link) ||
-                  e->i_have_at <= link->tree.i_have_at);
-        GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
+                  e->agenda[JOB_I_HAVE] <= link->tree.i_have_at);
+        GB_ASSERT(link->pull.pull_count == 0 || engine_is_planned(e, JOB_STALLED_PULLS));
     }
     ring_check(e);
     gb_ring_tree_check(e);

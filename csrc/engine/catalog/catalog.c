@@ -78,21 +78,21 @@ static gb_err publish_all(gb_engine *e, const gb_catalog *c)
 void gb_catalog_work(gb_engine *e)
 {
     gb_catalog *c = open_catalog(e);
-    e->catalog.due_at = e->now + ENGINE_RETRY;
+    engine_unplan(e, JOB_CATALOG);
     if (c == NULL) {
+        engine_plan(e, JOB_CATALOG, e->now + ENGINE_RETRY);
         e->catalog.is_dirty = false;
         return;
     }
-    if (engine_is_leaving(e)) {
-        e->catalog.due_at = GB_NO_TIME;
-    } else if (publish_all(e, c) == GB_OK) {
-        e->catalog.due_at = gb_own_due_at(c);
+    if (!engine_is_leaving(e)) {
+        gb_err err = publish_all(e, c);
+        engine_plan(e, JOB_CATALOG, err == GB_OK ? gb_own_due_at(c) : e->now + ENGINE_RETRY);
     }
     gb_sources_work(e);
     gb_lost_work(e);
     gb_index_report(e);
-    e->catalog.due_at = earlier(e->catalog.due_at, c->lost_sweep_at);
-    e->catalog.due_at = earlier(e->catalog.due_at, c->sources_at);
+    engine_plan(e, JOB_CATALOG, c->lost_sweep_at);
+    engine_plan(e, JOB_CATALOG, c->sources_at);
 }
 
 /* ---- Changes --------------------------------------------------------------------------------- */

@@ -7,7 +7,7 @@
 
 #include "engine/membership/tags.h"
 
-/* Call it if `catalog.is_dirty`, and at `catalog.due_at`. */
+/* Call it if `catalog.is_dirty`, and when JOB_CATALOG is due. */
 void gb_catalog_work(gb_engine *e);
 /* Deletes the records of a leaving node, which the members would otherwise keep for a day. */
 void gb_catalog_hand_over(gb_engine *e);

@@ -130,7 +130,7 @@ gb_time_us engine_after(const gb_engine *e, uint64_t pause, uint64_t interval)
     if (!e->has_detector || interval % e->tick_us != 0) {
         return e->now + pause;
     }
-    gb_time_us last_tick = e->tick_at - e->tick_us;
+    gb_time_us last_tick = e->agenda[JOB_DETECTOR_TICK] - e->tick_us;
     uint64_t ticks = (e->now + pause - last_tick + e->tick_us / 2) / e->tick_us;
     return last_tick + ticks * e->tick_us;
 }

@@ -15,6 +15,7 @@
 #include <goferbroke/engine.h>
 
 #include "codec/cluster_ids.h"
+#include "engine/core/agenda.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/base.h"
 #include "engine/core/timeline.h"
@@ -187,6 +188,7 @@ typedef struct gb_sync_goal {
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
+    gb_time_us agenda[JOB_COUNT]; /* GB_NO_TIME: not planned; see engine_plan */
     gb_rng rng;
     gb_map *map;
     char *cluster;
@@ -223,21 +225,12 @@ struct gb_engine {
         gb_time_us deadline;
         gb_time_us seeds_dialled_at; /* session/last_holder.c; GB_NO_TIME: none was */
     } drain;
-    gb_time_us leave_deadline;
+    gb_time_us leave_deadline;    /* from PHASE_LEAVING on */
     gb_time_us leave_progress_at; /* when the leave was last sent to one more member */
     bool wants_exchange;          /* a link may want one */
-    /* No link has anything due of its kind before: looked at then, and put right. */
-    gb_time_us i_have_at;
-    gb_time_us stall_at;
-    gb_time_us links_look_at;
     uint32_t request_no;
-    gb_time_us tick_at;
     gb_time_us overloaded_until; /* see overload.h */
     uint64_t tick_us;            /* between ticks, as the detector asked */
-    gb_time_us expire_at;
-    gb_time_us copies_expire_at; /* no value of another member expires before this */
-    gb_time_us handover_at;      /* when handover_work is due */
-    gb_time_us next_due;         /* as of the last flush: what the …_due functions said */
 
     gb_flow flow;
     uint32_t *scratch; /* each slot once at most: lists of slots while a message is written */
@@ -307,8 +300,7 @@ struct gb_engine {
             founded_at; /* from then on who meets us meets a cluster; GB_NO_TIME: not joined */
         gb_seed *seeds;
         uint32_t seed_count;
-        bool has_new_seeds;   /* one of them may be new */
-        gb_time_us search_at; /* the next dial of a missing seed; GB_NO_TIME: none is missing */
+        bool has_new_seeds; /* one of them may be new */
         gb_time_us revive_at;
         gb_time_us revive_often_until; /* somebody died a moment ago */
     } join;
@@ -345,7 +337,6 @@ struct gb_engine {
 
     /* membership/retention.c */
     struct {
-        gb_time_us departed_check_at;
         gb_time_us
             unheard_look_at;       /* names that were never heard of make room again from then on */
         gb_time_us eldest_look_at; /* those who departed longest ago do */
@@ -381,7 +372,6 @@ struct gb_engine {
         gb_pending_graft *grafts;
         uint32_t graft_count;
         uint32_t graft_capacity;
-        gb_time_us look_at;      /* when ring_tree_work is due */
         gb_time_us faulty_until; /* a recent fault counts until then */
         gb_time_us searched_at;  /* when a large cluster last needed an origin's tree */
         uint32_t search_count;   /* how many it needed at that time */
@@ -423,15 +413,13 @@ struct gb_engine {
     struct {
         bool is_ring_dirty;
         bool is_mesh;
-        gb_time_us mesh_at; /* when rings that a mesh could replace become one; or GB_NO_TIME */
         uint32_t alive_count;
         uint32_t blind_count; /* of them, without detector */
         uint64_t
             ring_after[GB_RING_COUNT]; /* places of our neighbours; where there are others and */
         uint64_t ring_before[GB_RING_COUNT]; /* no mesh */
-        gb_time_us dial_check_at;
-        gb_time_us changed_at; /* when the members on the rings last changed */
-        uint16_t *neighbours;  /* see ring_update_neighbours */
+        gb_time_us changed_at;               /* when the members on the rings last changed */
+        uint16_t *neighbours;                /* see ring_update_neighbours */
         uint32_t neighbour_slots;
         bool are_neighbours_valid;
         bool has_seen_zone;          /* a member, or this node, has had the tag */
@@ -444,7 +432,6 @@ struct gb_engine {
 
     /* traversal/ */
     struct {
-        gb_time_us due_at;
         bool may_relay;
         bool has_seen_nat;  /* a member, or this node, has been behind NAT */
         bool is_wrapped;    /* the driver takes the tunnel effects */
@@ -467,7 +454,6 @@ struct gb_engine {
     /* messaging/ */
     struct {
         struct gb_messaging *state; /* NULL until the first call */
-        gb_time_us due_at;
         uint64_t epoch;             /* counts the changes of members and links */
         const char *reserved_topic; /* NULL: none; see gb_engine_reserve_topic */
         bool hides_batches;         /* for tests: others treat it as a release up to 0.5 */
@@ -522,7 +508,6 @@ struct gb_engine {
     struct {
         _Atomic(struct gb_catalog *) state; /* NULL until the first service */
         struct gb_catalog_marks *marks;     /* likewise */
-        gb_time_us due_at;
         gb_time_us former_until; /* instances of a former generation may be kept until then */
         bool is_dirty;
         bool has_records; /* an instance was announced, so system lanes are pushed */
@@ -535,9 +520,7 @@ struct gb_engine {
     /* session/rounds.c */
     struct {
         gb_time_us busy_at; /* see ENGINE_BUSY_ROUNDS */
-        gb_time_us round_at;
         uint32_t exchange_tokens;
-        gb_time_us random_at;
         uint32_t visit_turn;
         gb_time_us alert_until; /* see pace_alert */
     } rounds;
@@ -550,7 +533,6 @@ struct gb_engine {
 
     /* replication/tombstones.c */
     struct {
-        gb_time_us purge_at;
         struct gb_purged_keys *purged; /* NULL until the first one */
     } tombstones;
 
@@ -558,7 +540,6 @@ struct gb_engine {
     struct {
         gb_verdict *verdicts; /* by slot, where has_detector is false; else NULL */
         uint32_t verdict_capacity;
-        gb_time_us verdict_check_at; /* one of them has stood for ENGINE_VERDICT_AGE then */
     } adoption;
 
     /* replication/digest_out.c */
@@ -630,17 +611,41 @@ static inline gb_time_us self_refutation_due(const gb_engine *e)
 {
     return e->own.refute_incarnation > e->own.incarnation ? e->own.refute_at : GB_NO_TIME;
 }
+/* Makes the job due no later than `at`. It never postpones the job. */
+static inline void engine_plan(gb_engine *e, gb_job job, gb_time_us at)
+{
+    e->agenda[job] = earlier(e->agenda[job], at);
+}
+/* Only for the job's owner, when the job has no purpose any more or is about to be planned again.
+ */
+static inline void engine_unplan(gb_engine *e, gb_job job)
+{
+    e->agenda[job] = GB_NO_TIME;
+}
+static inline bool engine_is_planned(const gb_engine *e, gb_job job)
+{
+    return e->agenda[job] != GB_NO_TIME;
+}
+static inline bool engine_is_due(const gb_engine *e, gb_job job)
+{
+    return e->now >= e->agenda[job];
+}
+/* If the job is due, takes it off the agenda and returns true. The caller then runs it. */
+static inline bool engine_take_due(gb_engine *e, gb_job job)
+{
+    if (!engine_is_due(e, job)) {
+        return false;
+    }
+    engine_unplan(e, job);
+    return true;
+}
 /* Members or links have changed, which matters to open calls if there can be any. */
 static inline void engine_look_at_calls(gb_engine *e)
 {
     e->calls.epoch++;
-    e->calls.due_at = e->calls.state != NULL ? e->now : e->calls.due_at;
-}
-/* Makes ring_tree_work due no later than `at`, which must be in the future. */
-static inline void engine_look_at_tree(gb_engine *e, gb_time_us at)
-{
-    e->tree.look_at = earlier(e->tree.look_at, at);
-    e->next_due = earlier(e->next_due, at);
+    if (e->calls.state != NULL) {
+        engine_plan(e, JOB_CALLS, e->now);
+    }
 }
 /* A number that depends on the microseconds of both clocks. Unlike `rng`, it differs between two
  * processes that run from one snapshot. */

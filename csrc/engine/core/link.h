@@ -354,7 +354,9 @@ gb_slice link_observed_host(const gb_link *link);
 /* Links or neighbours have changed, which matters to NAT traversal if there is a NAT. */
 static inline void engine_look_at_nat(gb_engine *e)
 {
-    e->nat.due_at = e->nat.has_seen_nat ? e->now : e->nat.due_at;
+    if (e->nat.has_seen_nat) {
+        engine_plan(e, JOB_NAT, e->now);
+    }
 }
 /* Since when the peer's silence counts. Silence that both ends agreed on does not. */
 static inline gb_time_us link_silent_since(const gb_link *link)
@@ -383,7 +385,7 @@ static inline void gossip_want(gb_engine *e, gb_link *link)
 static inline void gossip_look_at(gb_link *link, gb_time_us at)
 {
     link->due_at = earlier(link->due_at, at);
-    link->engine->links_look_at = earlier(link->engine->links_look_at, at);
+    engine_plan(link->engine, JOB_LINK_TIMERS, at);
 }
 /* The place of the first link with an id of at least this. */
 uint32_t index_place(const gb_engine *e, uint64_t id);

@@ -39,7 +39,8 @@ static inline gb_time_us overload_extend(gb_engine *e, gb_time_us due)
         return due;
     }
     if (e->has_detector) {
-        overload_note_timer(e, e->tick_at + e->tick_us); /* a flush can precede the late tick */
+        /* A flush can precede the late tick. */
+        overload_note_timer(e, e->agenda[JOB_DETECTOR_TICK] + e->tick_us);
     }
     return overload_defers_work(e) ? earlier(e->overloaded_until, due + ENGINE_OVERLOAD_PATIENCE)
                                    : due;

@@ -35,7 +35,7 @@ typedef struct gb_peer {
     uint32_t shown_status : 2;    /* in the latest event that was meant for the application */
     bool is_generation_shown : 1; /* that event was about this generation */
     bool is_transfer_open : 1;    /* its user lane is held, and the latest frame of it lacked END */
-    bool is_handover_fresh : 1;   /* it began to wait after e->handover_at was set */
+    bool is_handover_fresh : 1;   /* it began to wait after JOB_HANDOVER was planned */
     bool keeps_no_config : 1;     /* that flag of its record, for which record_flags has no room */
     bool holds_config : 1;        /* likewise */
     bool may_have_tags : 1;       /* a tag of it was seen */

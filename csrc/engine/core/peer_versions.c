@@ -407,8 +407,7 @@ void gb_push_tell_by(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what, g
     }
     if (link->tree.i_have_count == 0 || at < link->tree.i_have_at) {
         link->tree.i_have_at = at;
-        e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
-        e->next_due = earlier(e->next_due, e->i_have_at); /* a flush may be what tells it */
+        engine_plan(e, JOB_I_HAVE, link->tree.i_have_at);
     }
     if (know->told_soon == 0 && !i_have_push(e, link, slot)) {
         link_doom(link, GB_CLOSE_BY_US);

@@ -260,7 +260,7 @@ static bool take_source(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane
     }
     link->pull.pull_count++;
     link->pull.pull_at = e->now;
-    e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
+    engine_plan(e, JOB_STALLED_PULLS, e->now + e->settings.pull_stall_us);
     return true;
 }
 
@@ -466,7 +466,8 @@ static void check_lane(const gb_engine *e, const gb_transfer *transfer, gb_lane 
     case TRANSFER_PULLING:
     case TRANSFER_RESETTING:
         /* Otherwise neither a stall nor the end of the link would free the lane. */
-        GB_ASSERT(link_find(e, transfer->pull.source) != NULL && e->stall_at != GB_NO_TIME);
+        GB_ASSERT(link_find(e, transfer->pull.source) != NULL &&
+                  engine_is_planned(e, JOB_STALLED_PULLS));
         break;
     case TRANSFER_REFUSED:
         GB_ASSERT(!has_goal && transfer->whole_version == 0);

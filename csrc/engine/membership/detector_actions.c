@@ -119,5 +119,6 @@ void act_tick(gb_engine *e, uint64_t interval_us)
     e->tick_us = interval_us == 0          ? e->settings.detector_tick_us
                  : least < ENGINE_TICK_MAX ? least
                                            : ENGINE_TICK_MAX;
-    e->tick_at = engine_next_tick(e, e->now);
+    engine_unplan(e, JOB_DETECTOR_TICK); /* the new interval may be longer */
+    engine_plan(e, JOB_DETECTOR_TICK, engine_next_tick(e, e->now));
 }

@@ -136,8 +136,7 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
     gb_ring_member_changed(e, &before, peer);
     gb_count_early_accusations(e, peer);
     /* What we said of its former life is taken back when others have heard of this one. */
-    e->retention.departed_check_at =
-        earlier(e->retention.departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
+    engine_plan(e, JOB_REAP, e->now + ENGINE_RETRACT_PAUSE);
     if (peer->is_announced) {
         peer_notify(e, peer, e->reports_restart_early ? GB_CHANGE_RESTARTED : GB_CHANGE_UPDATED);
     }

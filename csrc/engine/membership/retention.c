@@ -364,7 +364,7 @@ static void return_from_absence(gb_engine *e)
             link_doom(link, GB_CLOSE_BY_US);
         }
     }
-    e->retention.departed_check_at = e->now;
+    engine_plan(e, JOB_REAP, e->now);
 }
 
 void gb_retention_note_contact(gb_engine *e)

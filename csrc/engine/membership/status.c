@@ -15,8 +15,7 @@ void plan_forgetting(gb_engine *e, const gb_peer *peer)
     uint64_t age = e->now - peer->departed_at;
     uint64_t most = e->settings.departed_retention_us;
     gb_time_us at = e->now + (age < most ? most - age : ENGINE_MS);
-    e->retention.departed_check_at =
-        at < e->retention.departed_check_at ? at : e->retention.departed_check_at;
+    engine_plan(e, JOB_REAP, at);
 }
 
 void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)

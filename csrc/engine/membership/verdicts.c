@@ -58,7 +58,7 @@ void verdict_is_current(gb_engine *e, const gb_peer *peer)
 {
     if (!e->has_detector) {
         e->adoption.verdicts[peer->slot].doubted_until = 0;
-        e->adoption.verdict_check_at = e->now;
+        engine_plan(e, JOB_VERDICTS, e->now);
     }
 }
 
@@ -82,7 +82,7 @@ void peer_was_not_found(gb_engine *e, const gb_peer *peer, uint8_t cause)
     if (cause == GB_CLOSE_REFUSED || cause == GB_CLOSE_UNREACHABLE) {
         e->adoption.verdicts[peer->slot].dial_count = ENGINE_VERDICT_DIALS_MAX;
     }
-    e->adoption.verdict_check_at = e->now + ENGINE_MS;
+    engine_plan(e, JOB_VERDICTS, e->now + ENGINE_MS);
 }
 
 void adopt_verdicts(gb_engine *e, gb_peer *peer)
@@ -100,7 +100,7 @@ void adopt_verdicts(gb_engine *e, gb_peer *peer)
         bool is_new_here = e->now < peer->known_since + ENGINE_VERDICT_AGE;
         verdict->since = e->now;
         verdict->doubted_until = is_new_here ? 0 : e->now + ENGINE_VERDICT_DOUBT;
-        e->adoption.verdict_check_at = e->now; /* it is dialled first */
+        engine_plan(e, JOB_VERDICTS, e->now); /* it is dialled first */
     } else if (peer->link != NULL) {
         peer_was_heard(e, peer, peer->link->heard_at);
     }

@@ -84,9 +84,9 @@ void messaging_work(gb_engine *e)
     gb_messaging *m = e->calls.state;
     bool is_awaited =
         m->receipt_count + m->paced_count > 0 && m->change_no != gb_map_change_no(e->map);
-    if (e->now >= e->calls.due_at || is_awaited || m->early_count > 0 ||
+    if (engine_is_due(e, JOB_CALLS) || is_awaited || m->early_count > 0 ||
         (m->sync_count > 0 && sync_check(e))) {
-        e->calls.due_at = GB_NO_TIME;
+        engine_unplan(e, JOB_CALLS);
         m->change_no = gb_map_change_no(e->map);
         inbound_work(e);
         outbound_work(e);

@@ -11,7 +11,7 @@
 /* As gb_call_check, for gb_engine_emit. `call` becomes a copy of the present size. */
 gb_err gb_emit_check(const gb_call *given, gb_call *call, gb_err_info *info);
 void messaging_frame(gb_engine *e, gb_link *link, const gb_frame *frame);
-/* Does the work that is due, and sets e->calls.due_at. */
+/* Does the work that is due, and plans JOB_CALLS. */
 void messaging_work(gb_engine *e);
 /* Shares the link's window between its queued messages and gossip. Call it before feed_link. */
 void messaging_feed(gb_engine *e, gb_link *link);

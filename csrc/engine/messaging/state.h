@@ -109,7 +109,7 @@ typedef struct gb_messaging {
 
 static inline void messaging_wake_at(gb_engine *e, gb_time_us at)
 {
-    e->calls.due_at = earlier(e->calls.due_at, at);
+    engine_plan(e, JOB_CALLS, at);
 }
 
 static inline bool topic_is_reserved(const gb_engine *e, gb_slice topic)

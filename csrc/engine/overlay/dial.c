@@ -36,7 +36,6 @@ void ring_dial_failed(gb_engine *e, gb_peer *peer)
     peer->dial_failures = (peer->dial_failures < 63 ? peer->dial_failures + 1u : 8u) & 63u;
     peer->is_visit_due = false;
     peer->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
-    e->rings.dial_check_at = e->now;
 }
 
 static gb_link *dial_address(gb_engine *e, gb_peer *peer, gb_dial_reason reason,
@@ -57,7 +56,7 @@ static void race_enter(gb_engine *e, gb_link *link, uint8_t index, uint8_t untri
     link->dial.address_index = index;
     link->dial.untried_count = untried_count;
     link->dial.next_at = e->now + ENGINE_DIAL_STAGGER;
-    e->rings.dial_check_at = earlier(e->rings.dial_check_at, link->dial.next_at);
+    engine_plan(e, JOB_DIALS, link->dial.next_at);
 }
 
 bool ring_dial(gb_engine *e, gb_peer *peer, gb_dial_reason reason)
@@ -297,13 +296,10 @@ static gb_time_us renew_next_link(gb_engine *e)
     return has_dialled ? GB_NO_TIME : next->dial_at;
 }
 
-gb_time_us ring_due(gb_engine *e)
+void ring_due(gb_engine *e)
 {
     if (!(e->join.is_joining || e->join.is_joined)) {
-        return GB_NO_TIME;
-    }
-    if (e->now < e->rings.dial_check_at) {
-        return e->rings.dial_check_at;
+        return; /* the join plans this job again */
     }
     bool has_all_neighbours;
     gb_time_us next = dial_wanted(e, &has_all_neighbours);
@@ -313,6 +309,5 @@ gb_time_us ring_due(gb_engine *e)
         gb_time_us at = earlier(race_due(e, link), drop_unwanted(e, link, has_all_neighbours));
         next = at < next ? at : next;
     }
-    e->rings.dial_check_at = next;
-    return next;
+    engine_plan(e, JOB_DIALS, next);
 }

@@ -14,8 +14,8 @@
 /* The side that is expected to be dialled waits this long before it dials itself. */
 #define ENGINE_DIAL_PATIENCE (500 * ENGINE_MS)
 
-/* Dial wanted members that have no link, close unwanted links. Returns when to look again. */
-gb_time_us ring_due(gb_engine *e);
+/* Dial wanted members that have no link, close unwanted links. It is JOB_DIALS. */
+void ring_due(gb_engine *e);
 void ring_dial_failed(gb_engine *e, gb_peer *peer);
 /* Several addresses are dialled in a staggered race. `peer->dialling` is one of its dials until all
  * have failed or one has won. */

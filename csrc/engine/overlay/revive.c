@@ -29,16 +29,15 @@ static uint64_t search_interval(const gb_engine *e)
 
 void gb_revive_search_after(gb_engine *e, uint64_t spent_us)
 {
-    if (!e->join.is_joined || e->join.seed_count == 0) {
+    if (!e->join.is_joined || engine_is_leaving(e) || e->join.seed_count == 0) {
         return;
     }
     uint64_t interval = search_interval(e);
     /* A dial that is planned stays, unless the cluster has shrunk. Otherwise each of many
      * departures would be another chance of an early dial. */
-    if (e->join.search_at > e->now + interval + interval / 2) {
+    if (e->agenda[JOB_SEED_SEARCH] > e->now + interval + interval / 2) {
         uint64_t pause = interval / 2 + gb_rng_below(&e->rng, interval + 1);
-        e->join.search_at = e->now + 1 + pause - earlier(pause, spent_us);
-        e->next_due = earlier(e->next_due, e->join.search_at);
+        engine_plan(e, JOB_SEED_SEARCH, e->now + 1 + pause - earlier(pause, spent_us));
     }
 }
 
@@ -139,8 +138,8 @@ void join_somebody_departed(gb_engine *e)
     /* The pauses are long in a large cluster. Some members must dial early all the same, because a
      * seed that restarts at once waits only 3 s for them. */
     bool is_large = e->rings.alive_count >= ENGINE_SEARCH_DIALS;
-    gb_revive_search_after(e, is_large && e->join.search_at == GB_NO_TIME ? search_interval(e) / 2
-                                                                          : 0);
+    gb_revive_search_after(
+        e, is_large && !engine_is_planned(e, JOB_SEED_SEARCH) ? search_interval(e) / 2 : 0);
 }
 
 /* Dials one random departed member, preferring recent departures, and the next addresses. Members
@@ -171,7 +170,7 @@ static void revive(gb_engine *e)
     }
     (void)revive_seed(e, false);
     /* A seed also goes missing without a departure, when its member restarts at another address. */
-    for (uint32_t i = 0; i < e->join.seed_count && e->join.search_at == GB_NO_TIME; i++) {
+    for (uint32_t i = 0; i < e->join.seed_count && !engine_is_planned(e, JOB_SEED_SEARCH); i++) {
         if (gb_revive_is_missing(e, &e->join.seeds[i])) {
             gb_revive_search_soon(e);
         }
@@ -221,12 +220,9 @@ gb_time_us gb_revive_due(gb_engine *e)
         e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
         revive(e);
     }
-    if (e->now >= e->join.search_at) {
-        e->join.search_at = GB_NO_TIME;
-        if (revive_seed(e, true)) {
-            gb_revive_search_soon(e);
-        }
+    if (engine_take_due(e, JOB_SEED_SEARCH) && revive_seed(e, true)) {
+        gb_revive_search_soon(e);
     }
-    gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
+    gb_time_us at = e->join.revive_at;
     return e->join.has_new_seeds ? earlier(at, dial_new_seeds(e)) : at;
 }

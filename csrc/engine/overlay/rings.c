@@ -185,7 +185,7 @@ void ring_note_change(gb_engine *e)
     e->tree.is_settled = false;
     e->tree.is_computed = false;
     e->tree.is_calm = false;
-    engine_look_at_tree(e, e->now + RING_SETTLE_TIME);
+    engine_plan(e, JOB_TREE, e->now + RING_SETTLE_TIME);
 }
 
 /* ---- Our neighbours
@@ -321,10 +321,12 @@ void ring_update(gb_engine *e)
     uint32_t count = e->rings.alive_count + 1;
     bool may_be_mesh = count <= ring_mesh_kept_max(e);
     e->rings.is_mesh = may_be_mesh && (e->rings.is_mesh || count <= e->settings.full_mesh_max ||
-                                       e->now >= e->rings.mesh_at);
-    e->rings.mesh_at = may_be_mesh && !e->rings.is_mesh
-                           ? earlier(e->rings.mesh_at, e->now + RING_HYSTERESIS_TIME)
-                           : GB_NO_TIME;
+                                       engine_is_due(e, JOB_MESH));
+    if (may_be_mesh && !e->rings.is_mesh) {
+        engine_plan(e, JOB_MESH, e->now + RING_HYSTERESIS_TIME);
+    } else {
+        engine_unplan(e, JOB_MESH);
+    }
     if (engine_is_stopped(e)) {
         return;
     }
@@ -352,7 +354,7 @@ void ring_update(gb_engine *e)
             know_set_default_lazy(e, link, !link->peer->is_on_trunk);
         }
     }
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 
 /* Would it be, or is it, next to us on a ring? Also where places are equal, and names would decide.

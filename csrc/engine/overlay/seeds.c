@@ -298,7 +298,7 @@ static void joined(gb_engine *e)
     }
     bool is_founding = event.flags != 0 && event.count > 1;
     e->join.founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
     gb_revive_search_soon(e);
 }
 
@@ -356,12 +356,14 @@ static GB_NOINLINE gb_time_us dial_due_seeds(gb_engine *e)
 gb_time_us join_due(gb_engine *e)
 {
     if (!e->join.is_joining || engine_is_leaving(e)) {
+        engine_unplan(e, JOB_SEED_SEARCH); /* one may have been planned before the leave */
         return GB_NO_TIME;
     }
     if (e->join.is_joined) {
         /* Every flush comes here, and nearly always nothing is due. */
-        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
-        return e->now < at && !e->join.has_new_seeds ? at : gb_revive_due(e);
+        bool is_due = e->now >= e->join.revive_at || engine_is_due(e, JOB_SEED_SEARCH) ||
+                      e->join.has_new_seeds;
+        return is_due ? gb_revive_due(e) : e->join.revive_at;
     }
     return dial_due_seeds(e);
 }

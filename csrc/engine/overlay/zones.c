@@ -191,7 +191,7 @@ void zones_work(gb_engine *e)
         zones_want_neighbours(e);
     }
     if (had_zones || e->rings.zones != NULL) {
-        e->rings.dial_check_at = e->now;
+        engine_plan(e, JOB_DIALS, e->now);
         engine_look_at_nat(e);
     }
 }

@@ -33,7 +33,7 @@ gb_err self_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_
         push_own(e, lane);
         if (ttl_ms != 0) {
             gb_time_us at = e->now + (uint64_t)ttl_ms * ENGINE_MS;
-            e->expire_at = at < e->expire_at ? at : e->expire_at;
+            engine_plan(e, JOB_EXPIRE_OWN, at);
         }
     }
     return err;
@@ -189,7 +189,7 @@ static gb_err admit_one(gb_engine *e)
     }
     push_own(e, lane);
     if (expires_us != GB_NO_TIME) {
-        e->expire_at = earlier(e->expire_at, expires_us > e->now ? expires_us : e->now + ENGINE_MS);
+        engine_plan(e, JOB_EXPIRE_OWN, expires_us > e->now ? expires_us : e->now + ENGINE_MS);
     }
     return GB_OK;
 }

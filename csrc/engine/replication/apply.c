@@ -93,7 +93,7 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
     if ((deltas->flags & GB_DELTAS_RESET) != 0) {
         e->stats.resets_received++;
     }
-    e->copies_expire_at = earlier(e->copies_expire_at, gb_map_copies_expire_at(e->map));
+    engine_plan(e, JOB_EXPIRE_COPIES, gb_map_copies_expire_at(e->map));
     if (result->is_staging && result->version_after == result->version_before) {
         return;
     }

@@ -86,14 +86,13 @@ void handover_progress(gb_engine *e, const gb_link *link, gb_peer *peer, const g
         return;
     }
     if (is_due) {
-        peer->is_handover_fresh = e->handover_at != GB_NO_TIME;
+        peer->is_handover_fresh = engine_is_planned(e, JOB_HANDOVER);
     }
-    e->handover_at = earlier(e->handover_at, e->now + HANDOVER_PATIENCE);
+    engine_plan(e, JOB_HANDOVER, e->now + HANDOVER_PATIENCE);
 }
 
 void handover_work(gb_engine *e)
 {
-    e->handover_at = GB_NO_TIME;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || !handover_is_ending(e, peer)) {
@@ -104,7 +103,7 @@ void handover_work(gb_engine *e)
         /* If the member died during the transfer, only another frame can complete it. */
         if (!try_to_end(e, peer_participant(e, peer), is_complete) &&
             (peer_is_live(peer) || peer->is_handover_fresh)) {
-            e->handover_at = e->now + HANDOVER_PATIENCE;
+            engine_plan(e, JOB_HANDOVER, e->now + HANDOVER_PATIENCE);
         }
         peer->is_handover_fresh = false;
     }

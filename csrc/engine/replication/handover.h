@@ -17,7 +17,7 @@ gb_err handover_publish(gb_engine *e);
 /* `deltas` came on `link`, and were applied to a participant that has a held lane. */
 void handover_progress(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
                        uint64_t version_before);
-/* Ends the hand-overs that waited for e->handover_at. */
+/* Ends the hand-overs that waited for JOB_HANDOVER. */
 void handover_work(gb_engine *e);
 /* Whether the restored values have all arrived, and readers will see them within moments. */
 bool handover_is_ending(const gb_engine *e, const gb_peer *peer);

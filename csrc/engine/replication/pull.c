@@ -255,7 +255,6 @@ static gb_time_us stalled_at(const gb_engine *e, const gb_link *link)
 
 static GB_NOINLINE void end_stalled_pulls(gb_engine *e)
 {
-    e->stall_at = GB_NO_TIME;
     ENGINE_EACH_LINK(e, link)
     {
         if (!link_is_member(link) || link->pull.pull_count == 0) {
@@ -263,7 +262,7 @@ static GB_NOINLINE void end_stalled_pulls(gb_engine *e)
         }
         gb_time_us until = overload_extend(e, stalled_at(e, link));
         if (e->now < until) {
-            e->stall_at = earlier(e->stall_at, until);
+            engine_plan(e, JOB_STALLED_PULLS, until);
             continue;
         }
         /* Nothing came for too long: somebody else is asked, if there is somebody. */
@@ -275,13 +274,12 @@ static GB_NOINLINE void end_stalled_pulls(gb_engine *e)
     }
 }
 
-gb_time_us pull_due(gb_engine *e)
+void pull_due(gb_engine *e)
 {
     if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
         gb_transfer_sweep(e);
     }
-    if (e->now >= e->stall_at) {
+    if (engine_take_due(e, JOB_STALLED_PULLS)) {
         end_stalled_pulls(e);
     }
-    return e->stall_at;
 }

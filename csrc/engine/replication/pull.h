@@ -27,6 +27,6 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link *link);
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* The link is gone: its pulls are free for others. */
 void pull_link_lost(gb_engine *e, gb_link *link);
-gb_time_us pull_due(gb_engine *e);
+void pull_due(gb_engine *e);
 
 #endif

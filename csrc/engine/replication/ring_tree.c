@@ -142,7 +142,7 @@ void ring_tree_note_fault(gb_engine *e)
 {
     e->tree.faulty_until = e->now + ANNOUNCE_TIME;
     e->tree.is_calm = false;
-    engine_look_at_tree(e, e->now + ENGINE_MS);
+    engine_plan(e, JOB_TREE, e->now + ENGINE_MS);
 }
 
 void ring_tree_end_repairs(const gb_engine *e, gb_link *link)
@@ -214,13 +214,12 @@ static void ask_for_announcements(gb_engine *e, bool wants_all)
 
 void ring_tree_work(gb_engine *e)
 {
-    e->tree.look_at = GB_NO_TIME;
     if (engine_is_ending(e)) {
         return;
     }
     gb_time_us settled_at = e->rings.changed_at + RING_SETTLE_TIME;
     if (e->now < settled_at) {
-        e->tree.look_at = settled_at;
+        engine_plan(e, JOB_TREE, settled_at);
         return;
     }
     if (!e->tree.is_settled) {
@@ -236,9 +235,9 @@ void ring_tree_work(gb_engine *e)
     gb_time_us calm_at = e->rings.changed_at + ANNOUNCE_TIME;
     e->tree.is_calm = e->tree.is_computed && !is_faulty && e->now >= calm_at;
     if (e->now < calm_at) {
-        e->tree.look_at = calm_at;
+        engine_plan(e, JOB_TREE, calm_at);
     }
     if (e->now < e->tree.faulty_until) {
-        e->tree.look_at = earlier(e->tree.look_at, e->tree.faulty_until);
+        engine_plan(e, JOB_TREE, e->tree.faulty_until);
     }
 }

@@ -23,8 +23,8 @@ void ring_tree_note_fault(gb_engine *e);
 /* A fault has ended at either end of the link. If the trees follow zones, the next update of each
  * origin undoes what GRAFT has changed on the link. */
 void ring_tree_end_repairs(const gb_engine *e, gb_link *link);
-/* Updates the state in `tree`, and asks the peers to begin or stop announcing everything. Due at
- * `tree.look_at`. */
+/* Updates the state in `tree`, and asks the peers to begin or stop announcing everything. It is
+ * JOB_TREE. */
 void ring_tree_work(gb_engine *e);
 /* Asserts the invariant of `tree.treeless`. */
 void gb_ring_tree_check(const gb_engine *e);

@@ -71,6 +71,8 @@ void engine_purge(gb_engine *e)
     gb_floor_holds_review(e);
     gb_map_watch_purges(e->map, remember_purged, e);
     gb_time_us next = gb_map_purge(e->map, e->now, PURGE_BATCH);
-    e->tombstones.purge_at =
-        next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME; /* the next round looks again */
+    engine_unplan(e, JOB_PURGE); /* the next round looks again */
+    if (next <= e->now) {
+        engine_plan(e, JOB_PURGE, e->now + ENGINE_MS);
+    }
 }

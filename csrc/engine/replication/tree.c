@@ -532,11 +532,11 @@ static gb_time_us grafts_due(gb_engine *e)
 gb_time_us push_due(gb_engine *e)
 {
     gb_time_us next = e->tree.graft_count == 0 ? GB_NO_TIME : grafts_due(e);
-    if (e->now < e->i_have_at) {
-        return earlier(next, e->i_have_at);
+    if (!engine_is_due(e, JOB_I_HAVE)) {
+        return next;
     }
-    overload_note_timer(e, e->i_have_at);
-    e->i_have_at = GB_NO_TIME;
+    overload_note_timer(e, e->agenda[JOB_I_HAVE]);
+    engine_unplan(e, JOB_I_HAVE);
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
@@ -546,8 +546,8 @@ gb_time_us push_due(gb_engine *e)
         if (link->tree.i_have_at <= e->now) {
             send_told(e, link);
         } else {
-            e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
+            engine_plan(e, JOB_I_HAVE, link->tree.i_have_at);
         }
     }
-    return earlier(next, e->i_have_at);
+    return next;
 }

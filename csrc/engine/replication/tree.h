@@ -15,7 +15,7 @@ void push_i_have(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
 void push_graft(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
 /* Ask for eager feeds of all that came through a link that is gone. */
 void push_link_lost(gb_engine *e, const gb_link *link);
-/* I-HAVEs and GRAFTs that are due. Returns when the next one is. */
+/* I-HAVEs and GRAFTs that are due. Returns when the next GRAFT is. */
 gb_time_us push_due(gb_engine *e);
 /* Adds the I-HAVE of a quiet link to the bytes that the link is about to send, if there are any. */
 void gb_push_share_send(gb_engine *e, gb_link *link);

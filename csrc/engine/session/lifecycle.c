@@ -162,7 +162,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     } else {
         ring_dial_failed(e, peer);
     }
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 
 void link_close(gb_engine *e, gb_link *link, uint8_t cause)
@@ -202,6 +202,7 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
             expected->dialling == link) {
             expected->dialling = NULL;
             ring_dial_failed(e, expected);
+            engine_plan(e, JOB_DIALS, e->now);
             peer_was_not_found(e, expected, cause);
         }
     }
@@ -321,7 +322,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
         know_set_lazy(e, link, e->self->slot, false);
     }
     if (peer->is_wanted) {
-        engine_look_at_tree(e, e->now + ENGINE_MS);
+        engine_plan(e, JOB_TREE, e->now + ENGINE_MS);
     }
     engine_look_at_nat(e);
     if (link_is_carrier(link)) {
@@ -385,5 +386,5 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     probe_helper_linked(e, link);
     engine_look_at_calls(e);
     e->join.is_established = e->join.is_established || e->join.is_joining || e->join.is_joined;
-    e->rings.dial_check_at = e->now; /* it may be outside the rings */
+    engine_plan(e, JOB_DIALS, e->now); /* it may be outside the rings */
 }

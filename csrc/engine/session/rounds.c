@@ -228,11 +228,8 @@ static void trim_links(gb_engine *e)
 
 void gossip_round(gb_engine *e)
 {
-    if (e->now < e->rounds.round_at) {
-        return;
-    }
-    e->rounds.round_at =
-        engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
+    engine_plan(e, JOB_ROUND,
+                engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us));
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->stats.rounds++;
     if (e->own.verdicts_at != 0 || e->own.has_spare_verdicts) {
@@ -252,8 +249,9 @@ void gossip_round(gb_engine *e)
 
 static GB_NOINLINE void run_visit_timer(gb_engine *e)
 {
-    e->rounds.random_at =
-        e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
+    engine_plan(e, JOB_VISIT,
+                e->now + ENGINE_RANDOM_INTERVAL / 2 +
+                    gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL));
     if (!engine_is_paper(e) || e->rings.alive_count == 0) {
         take_visit_turn(e);
     }
@@ -261,7 +259,6 @@ static GB_NOINLINE void run_visit_timer(gb_engine *e)
 
 static GB_NOINLINE void run_link_timers(gb_engine *e)
 {
-    e->links_look_at = GB_NO_TIME;
     /* They lie apart in memory, and where many nodes run, none is in the cache: asked for
      * together they come together. */
     for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
@@ -272,7 +269,7 @@ static GB_NOINLINE void run_link_timers(gb_engine *e)
         if (e->now >= link->due_at) {
             link->due_at = link_due(e, link);
         }
-        e->links_look_at = earlier(e->links_look_at, link->due_at);
+        engine_plan(e, JOB_LINK_TIMERS, link->due_at);
     }
 }
 
@@ -292,16 +289,15 @@ static GB_NOINLINE void begin_exchanges(gb_engine *e)
     }
 }
 
-gb_time_us gossip_due(gb_engine *e)
+void gossip_due(gb_engine *e)
 {
-    if (e->now >= e->rounds.random_at) {
+    if (engine_take_due(e, JOB_VISIT)) {
         run_visit_timer(e);
     }
-    if (e->now >= e->links_look_at) {
+    if (engine_take_due(e, JOB_LINK_TIMERS)) {
         run_link_timers(e);
     }
     if (e->wants_exchange) {
         begin_exchanges(e);
     }
-    return earlier(e->links_look_at, earlier(e->rounds.round_at, e->rounds.random_at));
 }

@@ -10,10 +10,9 @@
 /* One exchange with a uniformly random member: keeps the cluster whole whatever the rings say. */
 #define ENGINE_RANDOM_INTERVAL (30 * ENGINE_S)
 
-/* Begin a round if it is time. */
+/* Begins a round. It is JOB_ROUND. */
 void gossip_round(gb_engine *e);
-/* Visits, heartbeats and exchanges that are due. Call it after gossip_round. Returns when either
- * has work again. */
-gb_time_us gossip_due(gb_engine *e);
+/* Visits, heartbeats and exchanges that are due. Call it after gossip_round. */
+void gossip_due(gb_engine *e);
 
 #endif

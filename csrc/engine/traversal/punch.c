@@ -89,7 +89,7 @@ static void prepare(gb_engine *e, gb_link *carrier, const gb_peer *peer, const g
     link->nat.carrier = carrier->id;
     link->nat.punch_at =
         e->now + ENGINE_PUNCH_DELAY - earlier(carrier->nat.round_trip_us / 2, ENGINE_PUNCH_DELAY);
-    e->nat.due_at = earlier(e->nat.due_at, link->nat.punch_at);
+    engine_plan(e, JOB_NAT, link->nat.punch_at);
 }
 
 void punch_frame(gb_engine *e, gb_link *link, const gb_frame *frame)

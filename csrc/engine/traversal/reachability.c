@@ -198,7 +198,7 @@ void reachability_linked(gb_engine *e, gb_link *link, const gb_hello *hello)
         }
     } else if (!link->peer->is_diallable) {
         link->nat.dial_back_at = e->now + FIRST_CHECK;
-        e->nat.due_at = earlier(e->nat.due_at, link->nat.dial_back_at);
+        engine_plan(e, JOB_NAT, link->nat.dial_back_at);
     }
 }
 
@@ -224,7 +224,7 @@ void reachability_dial_back(gb_engine *e, gb_link *link, const gb_frame *frame)
     } else if (!message.has_failed && link->nat.is_home) {
         e->nat.homeless_until = e->now; /* if it was the only home, there is no NAT */
     }
-    e->nat.due_at = e->now;
+    engine_plan(e, JOB_NAT, e->now);
 }
 
 /* Ranks a link as a home; 0 means that it cannot be one. A member that is not behind NAT counts

@@ -184,7 +184,7 @@ static void update_attempts(gb_engine *e)
         }
         attempt *a = gb_alloc_zeroed(e->allocator, sizeof *a);
         if (a == NULL) {
-            e->nat.due_at = earlier(e->nat.due_at, e->now + ENGINE_S);
+            engine_plan(e, JOB_NAT, e->now + ENGINE_S);
             return;
         }
         a->slot = slot;
@@ -197,13 +197,10 @@ static void update_attempts(gb_engine *e)
 
 void traversal_work(gb_engine *e)
 {
-    e->nat.due_at = GB_NO_TIME;
     if (engine_is_leaving(e) || (e->features & GB_FEATURE_TRAVERSAL) == 0) {
         return;
     }
     gb_time_us next = earlier(reachability_due(e), punch_due(e));
-    /* Publishing this node's own fact above needs no second pass. */
-    e->nat.due_at = GB_NO_TIME;
     update_attempts(e);
     GB_LIST_EACH(node, &e->nat.attempts)
     {
@@ -213,5 +210,5 @@ void traversal_work(gb_engine *e)
         }
         next = earlier(next, a->at);
     }
-    e->nat.due_at = earlier(e->nat.due_at, next);
+    engine_plan(e, JOB_NAT, next);
 }

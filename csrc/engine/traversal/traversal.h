@@ -6,7 +6,7 @@
 
 #include "engine/core/link.h"
 
-/* Does all work of this folder that is due, and sets e->nat.due_at. */
+/* Does all work of this folder that is due, and plans JOB_NAT. */
 void traversal_work(gb_engine *e);
 void traversal_deinit(gb_engine *e);
 

@@ -224,7 +224,7 @@ static void tunnel_free(gb_engine *e, tunnel *t)
         gb_link *carrier = link_find(e, t->hops[i].carrier);
         if (carrier != NULL) {
             carrier->nat.tunnel_count--;
-            e->rings.dial_check_at = e->now; /* it may have been kept only for this */
+            engine_plan(e, JOB_DIALS, e->now); /* it may have been kept only for this */
         }
         if (t->hops[i].carrier != 0) {
             gb_out_deinit(&t->hops[i].waiting);

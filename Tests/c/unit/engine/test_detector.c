@@ -322,7 +322,7 @@ static uint64_t visits_of_first(world *w)
 static bool visits_in_next_turn(world *w)
 {
     const gb_engine *e = w->nodes[0].engine;
-    world_run(w, e->rounds.random_at - w->now + 1);
+    world_run(w, e->agenda[JOB_VISIT] - w->now + 1);
     return visits_of_first(w) != 0;
 }
 

@@ -27,7 +27,7 @@ static world *open_rings(gb_test *t)
     world_run(w, 8 * WORLD_S); /* until links outside the rings have closed */
     expect_true(world_is_converged(w, NULL));
     for (uint32_t i = 0; i < COUNT; i++) {
-        w->nodes[i].engine->rounds.random_at = GB_NO_TIME; /* a visit could replace a ring dial */
+        engine_unplan(w->nodes[i].engine, JOB_VISIT); /* a visit could replace a ring dial */
     }
     w->nodes[0].engine->join.seeds[0].dial_at = GB_NO_TIME; /* a seed dials itself now and then */
     reset_dials(w);
@@ -100,7 +100,7 @@ GB_TEST(dials, only_the_neighbours_of_an_accused_member_visit_and_nobody_dials_t
     world_flush(w, 0);
     world_run(w, WORLD_S);
     for (uint32_t i = 0; i < COUNT; i++) {
-        w->nodes[i].engine->rounds.random_at = w->now;
+        engine_plan(w->nodes[i].engine, JOB_VISIT, w->now);
     }
     world_run(w, 6 * WORLD_S);
     uint64_t visits = dials(w, DIAL_FOR_VISIT);

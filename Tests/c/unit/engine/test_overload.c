@@ -35,7 +35,7 @@ static world *open_rings(gb_test *t, uint64_t lateness_us, uint64_t *sends)
     world_run(w, 8 * WORLD_S); /* until links outside the rings have closed */
     expect_true(world_is_converged(w, NULL));
     for (uint32_t i = 0; i < COUNT; i++) {
-        w->nodes[i].engine->rounds.random_at = GB_NO_TIME; /* a visit could replace a ring dial */
+        engine_unplan(w->nodes[i].engine, JOB_VISIT); /* a visit could replace a ring dial */
     }
     w->lateness_us = lateness_us;
     world_run(w, 2 * WORLD_S);
