@@ -225,7 +225,7 @@ static void check_link_lists(const gb_engine *e)
     uint32_t count = 0;
     ENGINE_EACH_LINK(e, link)
     {
-        GB_ASSERT(!link->is_counted && link_find(e, link->id) == link);
+        GB_ASSERT(!link_is_client(link) && link_find(e, link->id) == link);
         count++;
     }
     ENGINE_EACH_CLIENT(e, link)
@@ -250,7 +250,7 @@ void gb_engine_check(const gb_engine *e)
     for (uint32_t i = 0; i < e->table.link_count; i++) {
         const gb_link *link = e->table.link_index[i].link;
         client_links += link->role == GB_ROLE_CLIENT ? 1 : 0;
-        clients += link->role == GB_ROLE_CLIENT && link->is_counted ? 1 : 0;
+        clients += link_is_client(link) ? 1 : 0;
         dials += link->state == LINK_DIALLING ? 1 : 0;
         GB_ASSERT(link->id <= e->table.link_no);
         if (link->peer != NULL) {
@@ -264,8 +264,8 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(!link->is_doomed ||
                   (e->table.has_doomed && gb_list_node_is_linked(&link->touched)));
         GB_ASSERT(link->tree.i_have_count == 0 || !link_is_member(link) ||
-                  e->i_have_at <= link->tree.i_have_at);
-        GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
+                  e->agenda[JOB_I_HAVE] <= link->tree.i_have_at);
+        GB_ASSERT(link->pull.pull_count == 0 || engine_is_planned(e, JOB_STALLED_PULLS));
     }
     ring_check(e);
     gb_ring_tree_check(e);
@@ -460,7 +460,7 @@ gb_err gb_engine_read_lane(const gb_engine *e, gb_time_us now, gb_slice name, gb
 
 bool gb_engine_is_serving(const gb_engine *e)
 {
-    return e->join.is_joined && !e->drain.is_draining && !e->is_stopped;
+    return e->join.is_joined && e->phase == PHASE_RUNNING;
 }
 
 gb_handler_counts gb_engine_handler_counts(const gb_engine *e)

@@ -78,21 +78,21 @@ static gb_err publish_all(gb_engine *e, const gb_catalog *c)
 void gb_catalog_work(gb_engine *e)
 {
     gb_catalog *c = open_catalog(e);
-    e->catalog.due_at = e->now + ENGINE_RETRY;
+    engine_unplan(e, JOB_CATALOG);
     if (c == NULL) {
+        engine_plan(e, JOB_CATALOG, e->now + ENGINE_RETRY);
         e->catalog.is_dirty = false;
         return;
     }
-    if (e->is_leaving) {
-        e->catalog.due_at = GB_NO_TIME;
-    } else if (publish_all(e, c) == GB_OK) {
-        e->catalog.due_at = gb_own_due_at(c);
+    if (!engine_is_leaving(e)) {
+        gb_err err = publish_all(e, c);
+        engine_plan(e, JOB_CATALOG, err == GB_OK ? gb_own_due_at(c) : e->now + ENGINE_RETRY);
     }
     gb_sources_work(e);
     gb_lost_work(e);
     gb_index_report(e);
-    e->catalog.due_at = earlier(e->catalog.due_at, c->lost_sweep_at);
-    e->catalog.due_at = earlier(e->catalog.due_at, c->sources_at);
+    engine_plan(e, JOB_CATALOG, c->lost_sweep_at);
+    engine_plan(e, JOB_CATALOG, c->sources_at);
 }
 
 /* ---- Changes --------------------------------------------------------------------------------- */
@@ -146,8 +146,9 @@ static gb_err apply_change(gb_engine *e, const gb_service_change *change, gb_err
     }
     switch (change->kind) {
     case GB_SERVICE_ANNOUNCE:
-        return c->is_leaving || e->drain.is_draining ? GB_ECLOSED
-                                                     : gb_own_announce(e, change->instance, info);
+        return c->is_leaving || e->phase >= PHASE_DRAINING
+                   ? GB_ECLOSED
+                   : gb_own_announce(e, change->instance, info);
     case GB_SERVICE_WITHDRAW:
     case GB_SERVICE_REPORT:
         return change_instance(e, change, info);
@@ -171,7 +172,7 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
     if (change->kind == GB_SERVICE_LEAVE && gb_catalog_of(e) == NULL) {
         return GB_OK;
     }
-    gb_err err = e->is_stopped || e->is_leaving ? GB_ECLOSED : apply_change(e, change, info);
+    gb_err err = engine_is_ending(e) ? GB_ECLOSED : apply_change(e, change, info);
     if (err == GB_OK) {
         gb_catalog_work(e);
     } else if (info != NULL && info->text[0] == '\0') {
@@ -201,7 +202,7 @@ void gb_catalog_hand_over(gb_engine *e)
 gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (snapshot.len == 0) {
@@ -245,7 +246,7 @@ gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes 
     if (gb_catalog_of(e) != NULL && (err == GB_OK || err == GB_ENOMEM)) {
         gb_mirror_note_host_tags(e, changes);
     }
-    if (e->catalog.is_dirty && !e->is_stopped) {
+    if (e->catalog.is_dirty && !engine_is_stopped(e)) {
         if (gb_catalog_of(e) != NULL) {
             gb_catalog_of(e)->have_tags_changed = true;
         }

@@ -17,6 +17,7 @@
 #define ENGINE_BUSY_ROUNDS 3u
 #define ENGINE_BUSY_BYTES 256u
 
+/* Only gb_link_enter changes it. */
 typedef enum gb_link_state {
     LINK_DIALLING,   /* the driver dials */
     LINK_HELLO_SENT, /* connected, WELCOME awaited */
@@ -89,7 +90,6 @@ typedef struct gb_link {
     uint8_t role;
     bool is_dialled; /* by us */
     bool is_doomed;  /* close it after the present event */
-    bool is_counted; /* in client_count */
     bool is_parent;  /* somebody's news came through it */
     bool is_lazy;    /* along it nobody is pushed whose entry does not say otherwise */
     bool is_gone;    /* the driver has closed it, was told to, or never heard of it */
@@ -330,6 +330,11 @@ static inline bool link_is_member(const gb_link *link)
 {
     return link->state == LINK_OPEN && link->role == GB_ROLE_MEMBER && !link->is_doomed;
 }
+/* Whether it belongs to an admitted client, and so counts against the limit on clients. */
+static inline bool link_is_client(const gb_link *link)
+{
+    return link->state == LINK_OPEN && link->role == GB_ROLE_CLIENT;
+}
 /* Whether punches can be timed and tunnels carried over it. NULL is allowed. */
 static inline bool link_is_carrier(const gb_link *link)
 {
@@ -348,7 +353,9 @@ gb_slice link_observed_host(const gb_link *link);
 /* Links or neighbours have changed, which matters to NAT traversal if there is a NAT. */
 static inline void engine_look_at_nat(gb_engine *e)
 {
-    e->nat.due_at = e->nat.has_seen_nat ? e->now : e->nat.due_at;
+    if (e->nat.has_seen_nat) {
+        engine_plan(e, JOB_NAT, e->now);
+    }
 }
 /* Since when the peer's silence counts. Silence that both ends agreed on does not. */
 static inline gb_time_us link_silent_since(const gb_link *link)
@@ -377,7 +384,7 @@ static inline void gossip_want(gb_engine *e, gb_link *link)
 static inline void gossip_look_at(gb_link *link, gb_time_us at)
 {
     link->due_at = earlier(link->due_at, at);
-    link->engine->links_look_at = earlier(link->engine->links_look_at, at);
+    engine_plan(link->engine, JOB_LINK_TIMERS, at);
 }
 /* The place of the first link with an id of at least this. */
 uint32_t index_place(const gb_engine *e, uint64_t id);

@@ -28,7 +28,7 @@ static inline void overload_note_timer(gb_engine *e, gb_time_us due)
  * updates, and needs no new link when a member fails. A leaving node has a deadline. */
 static inline bool overload_defers_work(const gb_engine *e)
 {
-    return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
+    return e->now < e->overloaded_until && !e->rings.is_mesh && !engine_is_leaving(e);
 }
 
 /* When to give up on an answer that is due at `due`. It may be waiting in this node's own socket,
@@ -39,7 +39,8 @@ static inline gb_time_us overload_extend(gb_engine *e, gb_time_us due)
         return due;
     }
     if (e->has_detector) {
-        overload_note_timer(e, e->tick_at + e->tick_us); /* a flush can precede the late tick */
+        /* A flush can precede the late tick. */
+        overload_note_timer(e, e->agenda[JOB_DETECTOR_TICK] + e->tick_us);
     }
     return overload_defers_work(e) ? earlier(e->overloaded_until, due + ENGINE_OVERLOAD_PATIENCE)
                                    : due;

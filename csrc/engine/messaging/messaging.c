@@ -84,9 +84,9 @@ void messaging_work(gb_engine *e)
     gb_messaging *m = e->calls.state;
     bool is_awaited =
         m->receipt_count + m->paced_count > 0 && m->change_no != gb_map_change_no(e->map);
-    if (e->now >= e->calls.due_at || is_awaited || m->early_count > 0 ||
+    if (engine_is_due(e, JOB_CALLS) || is_awaited || m->early_count > 0 ||
         (m->sync_count > 0 && sync_check(e))) {
-        e->calls.due_at = GB_NO_TIME;
+        engine_unplan(e, JOB_CALLS);
         m->change_no = gb_map_change_no(e->map);
         inbound_work(e);
         outbound_work(e);
@@ -234,7 +234,7 @@ gb_err gb_emit_check(const gb_call *given, gb_call *call, gb_err_info *info)
 /* Whether the engine can send a call with this payload now. */
 static gb_err prepare(gb_engine *e, const gb_call *call)
 {
-    if (e->is_stopped || e->is_leaving || (e->features & GB_FEATURE_CALLS) == 0) {
+    if (engine_is_ending(e) || (e->features & GB_FEATURE_CALLS) == 0) {
         return GB_ECLOSED;
     }
     if (call->payload.len > e->settings.value_size_max) {

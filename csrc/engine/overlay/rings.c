@@ -185,7 +185,7 @@ void ring_note_change(gb_engine *e)
     e->tree.is_settled = false;
     e->tree.is_computed = false;
     e->tree.is_calm = false;
-    engine_look_at_tree(e, e->now + RING_SETTLE_TIME);
+    engine_plan(e, JOB_TREE, e->now + RING_SETTLE_TIME);
 }
 
 /* ---- Our neighbours
@@ -321,11 +321,13 @@ void ring_update(gb_engine *e)
     uint32_t count = e->rings.alive_count + 1;
     bool may_be_mesh = count <= ring_mesh_kept_max(e);
     e->rings.is_mesh = may_be_mesh && (e->rings.is_mesh || count <= e->settings.full_mesh_max ||
-                                       e->now >= e->rings.mesh_at);
-    e->rings.mesh_at = may_be_mesh && !e->rings.is_mesh
-                           ? earlier(e->rings.mesh_at, e->now + RING_HYSTERESIS_TIME)
-                           : GB_NO_TIME;
-    if (e->is_stopped) {
+                                       engine_is_due(e, JOB_MESH));
+    if (may_be_mesh && !e->rings.is_mesh) {
+        engine_plan(e, JOB_MESH, e->now + RING_HYSTERESIS_TIME);
+    } else {
+        engine_unplan(e, JOB_MESH);
+    }
+    if (engine_is_stopped(e)) {
         return;
     }
     if (e->rings.is_mesh) {
@@ -352,7 +354,7 @@ void ring_update(gb_engine *e)
             know_set_default_lazy(e, link, !link->peer->is_on_trunk);
         }
     }
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 
 /* Would it be, or is it, next to us on a ring? Also where places are equal, and names would decide.
@@ -378,7 +380,7 @@ static bool is_next_to_us(const gb_engine *e, const gb_peer *peer)
 static bool are_plain_rings(const gb_engine *e, const gb_peer *peer)
 {
     return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer->is_passed_over &&
-           !e->is_stopped && e->rings.alive_count > 1 &&
+           !engine_is_stopped(e) && e->rings.alive_count > 1 &&
            !(e->has_detector && (e->rings.blind_count > 0 || !peer_has_detector(peer)));
 }
 
@@ -419,9 +421,9 @@ static bool is_among_detectors(const gb_engine *e)
 
 void gb_ring_member_changed(gb_engine *e, const gb_peer *before, const gb_peer *peer)
 {
-    if (e->rings.is_ring_dirty || e->rings.is_mesh || e->is_leaving || e->is_stopped ||
-        peer->is_wanted || peer->link != NULL || is_next_to_us(e, peer) ||
-        gb_zones_have_neighbour(e, peer) || !is_among_detectors(e)) {
+    if (e->rings.is_ring_dirty || e->rings.is_mesh || engine_is_ending(e) || peer->is_wanted ||
+        peer->link != NULL || is_next_to_us(e, peer) || gb_zones_have_neighbour(e, peer) ||
+        !is_among_detectors(e)) {
         e->rings.is_ring_dirty = true;
         return;
     }
@@ -440,7 +442,7 @@ void gb_ring_member_changed(gb_engine *e, const gb_peer *before, const gb_peer *
 void ring_check(const gb_engine *e)
 {
     gb_ring_order_check(e);
-    if (e->rings.is_ring_dirty || e->is_leaving || e->is_stopped) {
+    if (e->rings.is_ring_dirty || engine_is_ending(e)) {
         return;
     }
     uint32_t alive = 0;

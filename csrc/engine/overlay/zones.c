@@ -180,7 +180,8 @@ static void drop_zones(gb_engine *e)
 
 void zones_work(gb_engine *e)
 {
-    if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME || e->is_leaving) {
+    if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME ||
+        engine_is_leaving(e)) {
         return;
     }
     bool had_zones = e->rings.zones != NULL;
@@ -190,7 +191,7 @@ void zones_work(gb_engine *e)
         zones_want_neighbours(e);
     }
     if (had_zones || e->rings.zones != NULL) {
-        e->rings.dial_check_at = e->now;
+        engine_plan(e, JOB_DIALS, e->now);
         engine_look_at_nat(e);
     }
 }

@@ -67,14 +67,13 @@ static void prepare(gb_engine *e, gb_link *carrier, const gb_peer *peer, const g
     /* Both sides may have asked, so the names decide who sends HELLO. */
     bool is_dialler = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
     gb_link *link;
-    if (!carrier->is_dialled || has_link || e->is_leaving || is_punching(e, peer) ||
+    if (!carrier->is_dialled || has_link || engine_is_leaving(e) || is_punching(e, peer) ||
         e->table.dial_count >= GB_DIALS_MAX ||
         link_open(e, GB_ROLE_MEMBER, is_dialler ? PURPOSE_RING : PURPOSE_ACCEPTED, &link) !=
             GB_OK) {
         return;
     }
-    link->state = LINK_DIALLING;
-    e->table.dial_count++;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.dial_host = gb_alloc_copy(e->allocator, message->host.base, message->host.len);
     if (link->dial.dial_host == NULL) {
         link_free(e, link);
@@ -90,7 +89,7 @@ static void prepare(gb_engine *e, gb_link *carrier, const gb_peer *peer, const g
     link->nat.carrier = carrier->id;
     link->nat.punch_at =
         e->now + ENGINE_PUNCH_DELAY - earlier(carrier->nat.round_trip_us / 2, ENGINE_PUNCH_DELAY);
-    e->nat.due_at = earlier(e->nat.due_at, link->nat.punch_at);
+    engine_plan(e, JOB_NAT, link->nat.punch_at);
 }
 
 void punch_frame(gb_engine *e, gb_link *link, const gb_frame *frame)

@@ -190,7 +190,7 @@ void tunnel_feed(gb_engine *e)
 
 static bool has_room(const gb_engine *e, const gb_link *carrier)
 {
-    return e->nat.may_relay && !e->is_leaving && link_is_carrier(carrier) &&
+    return e->nat.may_relay && !engine_is_leaving(e) && link_is_carrier(carrier) &&
            e->nat.tunnel_count < TUNNELS_MAX && carrier->nat.tunnel_count < TUNNELS_PER_LINK_MAX;
 }
 
@@ -224,7 +224,7 @@ static void tunnel_free(gb_engine *e, tunnel *t)
         gb_link *carrier = link_find(e, t->hops[i].carrier);
         if (carrier != NULL) {
             carrier->nat.tunnel_count--;
-            e->rings.dial_check_at = e->now; /* it may have been kept only for this */
+            engine_plan(e, JOB_DIALS, e->now); /* it may have been kept only for this */
         }
         if (t->hops[i].carrier != 0) {
             gb_out_deinit(&t->hops[i].waiting);
@@ -281,8 +281,7 @@ void tunnel_dial(gb_engine *e, gb_link *carrier, const gb_peer *target)
         return;
     }
     link->is_dialled = true;
-    link->state = LINK_DIALLING;
-    e->table.dial_count++;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.expected_slot = target->slot;
     link->dial.expected_generation = target->generation;
     const gb_tunnel_message open = {
