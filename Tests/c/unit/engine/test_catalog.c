@@ -841,6 +841,7 @@ GB_TEST(catalog, a_pick_may_choose_what_only_timed_out_if_nothing_is_offered)
                          .health = (uint8_t)health));
         expect_str(picked_with(w, "", 0, true), "----");
     }
+    expect_ok(report(w, "b", GB_HEALTH_HEALTHY, ""));
     expect_ok(report_timeout(w, "b", ""));
     expect_str(picked_with(w, "", 0, true), "-T--");
     w->nodes[1].part = 1;

@@ -5741,7 +5741,6 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define link_fail gb_internal_link_fail
 #define link_find gb_internal_link_find
 #define link_free gb_internal_link_free
-#define link_leave_state gb_internal_link_leave_state
 #define link_observed_host gb_internal_link_observed_host
 #define link_open gb_internal_link_open
 #define link_pong gb_internal_link_pong
@@ -5976,6 +5975,50 @@ static inline bool lane_is_data(gb_lane lane)
 }
 
 #endif
+#line 1 "csrc/engine/core/agenda.h"
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_CORE_AGENDA_H
+#define GB_ENGINE_CORE_AGENDA_H
+
+typedef enum gb_job {
+
+    JOB_DETECTOR_TICK,
+    JOB_EXPIRE_OWN,
+    JOB_EXPIRE_COPIES,
+    JOB_HANDOVER,
+    JOB_PURGE,
+    JOB_REAP,
+    JOB_MESH,
+    JOB_VERDICTS,
+
+
+    JOB_CATALOG,
+    JOB_ROUND,
+    JOB_I_HAVE,
+    JOB_STALLED_PULLS,
+    JOB_VISIT,
+    JOB_LINK_TIMERS,
+    JOB_SEED_SEARCH,
+    JOB_NAT,
+    JOB_CALLS,
+    JOB_DIALS,
+    JOB_TREE,
+
+
+
+    JOB_POLL,
+} gb_job;
+
+#define JOB_FIRST_OF_FLUSH JOB_CATALOG
+#define JOB_COUNT (JOB_POLL + 1)
+
+#endif
 #line 1 "csrc/engine/core/timeline.h"
 
 
@@ -6184,6 +6227,38 @@ typedef enum gb_dial_reason {
 } gb_dial_reason;
 
 #endif
+#line 1 "csrc/engine/core/phase.h"
+
+
+#ifndef GB_ENGINE_CORE_PHASE_H
+#define GB_ENGINE_CORE_PHASE_H
+
+
+
+
+typedef enum gb_phase {
+    PHASE_RUNNING,
+    PHASE_DRAINING,
+    PHASE_DRAINING_TO_LEAVE,
+    PHASE_LEAVING,
+    PHASE_STOPPING,
+    PHASE_STOPPED,
+} gb_phase;
+
+
+
+typedef enum gb_end_cause {
+    END_NONE,
+    END_LEAVE,
+    END_REFUSAL,
+} gb_end_cause;
+
+
+
+
+void gb_phase_advance(gb_engine *e, gb_phase phase);
+
+#endif
 #line 1 "csrc/engine/core/slot_set.h"
 
 
@@ -6274,6 +6349,8 @@ uint64_t gb_rng_below(gb_rng *rng, uint64_t bound);
 
 #ifndef GB_ENGINE_CORE_CONTEXT_H
 #define GB_ENGINE_CORE_CONTEXT_H
+
+
 
 
 
@@ -6449,6 +6526,7 @@ typedef struct gb_sync_goal {
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
+    gb_time_us agenda[JOB_COUNT];
     gb_rng rng;
     gb_map *map;
     char *cluster;
@@ -6475,31 +6553,22 @@ struct gb_engine {
 
     gb_participant *self;
 
+
+    gb_phase phase;
+    gb_end_cause end_cause;
+
+
     struct {
-        bool is_draining;
-        bool should_leave;
         bool has_no_handlers;
         gb_time_us deadline;
         gb_time_us seeds_dialled_at;
     } drain;
-    bool is_leaving;
-    bool is_stopping;
-    bool is_stopped;
     gb_time_us leave_deadline;
     gb_time_us leave_progress_at;
     bool wants_exchange;
-
-    gb_time_us i_have_at;
-    gb_time_us stall_at;
-    gb_time_us links_look_at;
     uint32_t request_no;
-    gb_time_us tick_at;
     gb_time_us overloaded_until;
     uint64_t tick_us;
-    gb_time_us expire_at;
-    gb_time_us copies_expire_at;
-    gb_time_us handover_at;
-    gb_time_us next_due;
 
     gb_flow flow;
     uint32_t *scratch;
@@ -6570,7 +6639,6 @@ struct gb_engine {
         gb_seed *seeds;
         uint32_t seed_count;
         bool has_new_seeds;
-        gb_time_us search_at;
         gb_time_us revive_at;
         gb_time_us revive_often_until;
     } join;
@@ -6607,7 +6675,6 @@ struct gb_engine {
 
 
     struct {
-        gb_time_us departed_check_at;
         gb_time_us
             unheard_look_at;
         gb_time_us eldest_look_at;
@@ -6643,7 +6710,6 @@ struct gb_engine {
         gb_pending_graft *grafts;
         uint32_t graft_count;
         uint32_t graft_capacity;
-        gb_time_us look_at;
         gb_time_us faulty_until;
         gb_time_us searched_at;
         uint32_t search_count;
@@ -6685,13 +6751,11 @@ struct gb_engine {
     struct {
         bool is_ring_dirty;
         bool is_mesh;
-        gb_time_us mesh_at;
         uint32_t alive_count;
         uint32_t blind_count;
         uint64_t
             ring_after[GB_RING_COUNT];
         uint64_t ring_before[GB_RING_COUNT];
-        gb_time_us dial_check_at;
         gb_time_us changed_at;
         uint16_t *neighbours;
         uint32_t neighbour_slots;
@@ -6706,7 +6770,6 @@ struct gb_engine {
 
 
     struct {
-        gb_time_us due_at;
         bool may_relay;
         bool has_seen_nat;
         bool is_wrapped;
@@ -6729,7 +6792,6 @@ struct gb_engine {
 
     struct {
         struct gb_messaging *state;
-        gb_time_us due_at;
         uint64_t epoch;
         const char *reserved_topic;
         bool hides_batches;
@@ -6784,7 +6846,6 @@ struct gb_engine {
     struct {
         _Atomic(struct gb_catalog *) state;
         struct gb_catalog_marks *marks;
-        gb_time_us due_at;
         gb_time_us former_until;
         bool is_dirty;
         bool has_records;
@@ -6797,9 +6858,7 @@ struct gb_engine {
 
     struct {
         gb_time_us busy_at;
-        gb_time_us round_at;
         uint32_t exchange_tokens;
-        gb_time_us random_at;
         uint32_t visit_turn;
         gb_time_us alert_until;
     } rounds;
@@ -6812,7 +6871,6 @@ struct gb_engine {
 
 
     struct {
-        gb_time_us purge_at;
         struct gb_purged_keys *purged;
     } tombstones;
 
@@ -6820,7 +6878,6 @@ struct gb_engine {
     struct {
         gb_verdict *verdicts;
         uint32_t verdict_capacity;
-        gb_time_us verdict_check_at;
     } adoption;
 
 
@@ -6869,21 +6926,64 @@ void gb_engine_note_renewal(gb_engine *e, const gb_link *link, const char *reaso
 
 void self_refute(gb_engine *e, uint64_t incarnation);
 
+static inline bool engine_is_draining(const gb_engine *e)
+{
+    return e->phase == PHASE_DRAINING || e->phase == PHASE_DRAINING_TO_LEAVE;
+}
+
+static inline bool engine_is_ending(const gb_engine *e)
+{
+    return e->phase >= PHASE_LEAVING;
+}
+
+static inline bool engine_is_leaving(const gb_engine *e)
+{
+    return e->end_cause == END_LEAVE;
+}
+static inline bool engine_is_stopped(const gb_engine *e)
+{
+    return e->phase == PHASE_STOPPED;
+}
+
 static inline gb_time_us self_refutation_due(const gb_engine *e)
 {
     return e->own.refute_incarnation > e->own.incarnation ? e->own.refute_at : GB_NO_TIME;
 }
 
+static inline void engine_plan(gb_engine *e, gb_job job, gb_time_us at)
+{
+    e->agenda[job] = earlier(e->agenda[job], at);
+}
+
+
+static inline void engine_unplan(gb_engine *e, gb_job job)
+{
+    e->agenda[job] = GB_NO_TIME;
+}
+static inline bool engine_is_planned(const gb_engine *e, gb_job job)
+{
+    return e->agenda[job] != GB_NO_TIME;
+}
+static inline bool engine_is_due(const gb_engine *e, gb_job job)
+{
+    return e->now >= e->agenda[job];
+}
+
+static inline bool engine_take_due(gb_engine *e, gb_job job)
+{
+    if (!engine_is_due(e, job)) {
+        return false;
+    }
+    engine_unplan(e, job);
+    return true;
+}
+
 static inline void engine_look_at_calls(gb_engine *e)
 {
     e->calls.epoch++;
-    e->calls.due_at = e->calls.state != NULL ? e->now : e->calls.due_at;
-}
-
-static inline void engine_look_at_tree(gb_engine *e, gb_time_us at)
-{
-    e->tree.look_at = earlier(e->tree.look_at, at);
-    e->next_due = earlier(e->next_due, at);
+    if (e->calls.state != NULL) {
+        engine_plan(e, JOB_CALLS, e->now);
+    }
 }
 
 
@@ -7014,6 +7114,7 @@ void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator);
 #define ENGINE_BUSY_ROUNDS 3u
 #define ENGINE_BUSY_BYTES 256u
 
+
 typedef enum gb_link_state {
     LINK_DIALLING,
     LINK_HELLO_SENT,
@@ -7086,7 +7187,6 @@ typedef struct gb_link {
     uint8_t role;
     bool is_dialled;
     bool is_doomed;
-    bool is_counted;
     bool is_parent;
     bool is_lazy;
     bool is_gone;
@@ -7328,6 +7428,11 @@ static inline bool link_is_member(const gb_link__link *link)
     return link->state == LINK_OPEN && link->role == GB_ROLE_MEMBER && !link->is_doomed;
 }
 
+static inline bool link_is_client(const gb_link__link *link)
+{
+    return link->state == LINK_OPEN && link->role == GB_ROLE_CLIENT;
+}
+
 static inline bool link_is_carrier(const gb_link__link *link)
 {
     return link != NULL && link_is_member(link) && link->nat.route == LINK_DIRECT &&
@@ -7345,7 +7450,9 @@ gb_slice link_observed_host(const gb_link__link *link);
 
 static inline void engine_look_at_nat(gb_engine *e)
 {
-    e->nat.due_at = e->nat.has_seen_nat ? e->now : e->nat.due_at;
+    if (e->nat.has_seen_nat) {
+        engine_plan(e, JOB_NAT, e->now);
+    }
 }
 
 static inline gb_time_us link_silent_since(const gb_link__link *link)
@@ -7374,7 +7481,7 @@ static inline void gossip_want(gb_engine *e, gb_link__link *link)
 static inline void gossip_look_at(gb_link__link *link, gb_time_us at)
 {
     link->due_at = earlier(link->due_at, at);
-    link->engine->links_look_at = earlier(link->engine->links_look_at, at);
+    engine_plan(link->engine, JOB_LINK_TIMERS, at);
 }
 
 uint32_t index_place(const gb_engine *e, uint64_t id);
@@ -9078,7 +9185,7 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
 
 static inline bool gb_values_are_dirty(const gb_engine *e)
 {
-    return !e->is_leaving && (gb_values_of(e) == NULL || gb_values_of(e)->needs_rescan);
+    return !engine_is_leaving(e) && (gb_values_of(e) == NULL || gb_values_of(e)->needs_rescan);
 }
 
 
@@ -12129,14 +12236,17 @@ gb_shared_room gb_shared_read_room(const gb_engine *e);
 #define ENGINE_WINDOW_MIN ((size_t)16 * 1024)
 #define ENGINE_WINDOW_MAX ((size_t)512 * 1024)
 
+
 gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link__link **out);
+
+
+void gb_link_enter(gb_engine *e, gb_link__link *link, gb_link_state state);
 
 gb_link__link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uint16_t port);
 void link_free(gb_engine *e, gb_link__link *link);
 
 void link_trim(gb_engine *e, gb_link__link *link);
 void feed_deinit(gb_engine *e, gb_link__link *link);
-void link_leave_state(gb_engine *e, gb_link__link *link);
 
 #endif
 #line 1 "csrc/engine/core/peer_versions.h"
@@ -12392,7 +12502,7 @@ static inline void overload_note_timer(gb_engine *e, gb_time_us due)
 
 static inline bool overload_defers_work(const gb_engine *e)
 {
-    return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
+    return e->now < e->overloaded_until && !e->rings.is_mesh && !engine_is_leaving(e);
 }
 
 
@@ -12403,7 +12513,8 @@ static inline gb_time_us overload_extend(gb_engine *e, gb_time_us due)
         return due;
     }
     if (e->has_detector) {
-        overload_note_timer(e, e->tick_at + e->tick_us);
+
+        overload_note_timer(e, e->agenda[JOB_DETECTOR_TICK] + e->tick_us);
     }
     return overload_defers_work(e) ? earlier(e->overloaded_until, due + ENGINE_OVERLOAD_PATIENCE)
                                    : due;
@@ -12852,7 +12963,7 @@ typedef struct gb_messaging {
 
 static inline void messaging_wake_at(gb_engine *e, gb_time_us at)
 {
-    e->calls.due_at = earlier(e->calls.due_at, at);
+    engine_plan(e, JOB_CALLS, at);
 }
 
 static inline bool topic_is_reserved(const gb_engine *e, gb_slice topic)
@@ -13037,7 +13148,7 @@ bool gb_book_is_paused(const gb_engine *e, const gb_seed *seed);
 #define ENGINE_DIAL_PATIENCE (500 * ENGINE_MS)
 
 
-gb_time_us ring_due(gb_engine *e);
+void ring_due(gb_engine *e);
 void ring_dial_failed(gb_engine *e, gb_peer__peer *peer);
 
 
@@ -13264,7 +13375,7 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link);
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 void pull_link_lost(gb_engine *e, gb_link__link *link);
-gb_time_us pull_due(gb_engine *e);
+void pull_due(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/replication/push.h"
@@ -13594,8 +13705,7 @@ bool make_room(gb_engine *e, uint8_t role);
 
 void gossip_round(gb_engine *e);
 
-
-gb_time_us gossip_due(gb_engine *e);
+void gossip_due(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/shared/inventory.h"
@@ -14919,7 +15029,7 @@ typedef struct gb_news {
 
 static inline bool gb_news_is_used(const gb_engine *e)
 {
-    return !e->rings.is_mesh && e->rings.zones == NULL && !e->is_leaving;
+    return !e->rings.is_mesh && e->rings.zones == NULL && !engine_is_leaving(e);
 }
 
 gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before);
@@ -26379,21 +26489,21 @@ static gb_err publish_all__catalog(gb_engine *e, const gb_catalog *c)
 void gb_catalog_work(gb_engine *e)
 {
     gb_catalog *c = open_catalog__catalog(e);
-    e->catalog.due_at = e->now + ENGINE_RETRY;
+    engine_unplan(e, JOB_CATALOG);
     if (c == NULL) {
+        engine_plan(e, JOB_CATALOG, e->now + ENGINE_RETRY);
         e->catalog.is_dirty = false;
         return;
     }
-    if (e->is_leaving) {
-        e->catalog.due_at = GB_NO_TIME;
-    } else if (publish_all__catalog(e, c) == GB_OK) {
-        e->catalog.due_at = gb_own_due_at(c);
+    if (!engine_is_leaving(e)) {
+        gb_err err = publish_all__catalog(e, c);
+        engine_plan(e, JOB_CATALOG, err == GB_OK ? gb_own_due_at(c) : e->now + ENGINE_RETRY);
     }
     gb_sources_work(e);
     gb_lost_work(e);
     gb_index_report(e);
-    e->catalog.due_at = earlier(e->catalog.due_at, c->lost_sweep_at);
-    e->catalog.due_at = earlier(e->catalog.due_at, c->sources_at);
+    engine_plan(e, JOB_CATALOG, c->lost_sweep_at);
+    engine_plan(e, JOB_CATALOG, c->sources_at);
 }
 
 
@@ -26447,8 +26557,9 @@ static gb_err apply_change__catalog(gb_engine *e, const gb_service_change *chang
     }
     switch (change->kind) {
     case GB_SERVICE_ANNOUNCE:
-        return c->is_leaving || e->drain.is_draining ? GB_ECLOSED
-                                                     : gb_own_announce(e, change->instance, info);
+        return c->is_leaving || e->phase >= PHASE_DRAINING
+                   ? GB_ECLOSED
+                   : gb_own_announce(e, change->instance, info);
     case GB_SERVICE_WITHDRAW:
     case GB_SERVICE_REPORT:
         return change_instance__catalog(e, change, info);
@@ -26472,7 +26583,7 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
     if (change->kind == GB_SERVICE_LEAVE && gb_catalog_of(e) == NULL) {
         return GB_OK;
     }
-    gb_err err = e->is_stopped || e->is_leaving ? GB_ECLOSED : apply_change__catalog(e, change, info);
+    gb_err err = engine_is_ending(e) ? GB_ECLOSED : apply_change__catalog(e, change, info);
     if (err == GB_OK) {
         gb_catalog_work(e);
     } else if (info != NULL && info->text[0] == '\0') {
@@ -26502,7 +26613,7 @@ void gb_catalog_hand_over(gb_engine *e)
 gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (snapshot.len == 0) {
@@ -26546,7 +26657,7 @@ gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes 
     if (gb_catalog_of(e) != NULL && (err == GB_OK || err == GB_ENOMEM)) {
         gb_mirror_note_host_tags(e, changes);
     }
-    if (e->catalog.is_dirty && !e->is_stopped) {
+    if (e->catalog.is_dirty && !engine_is_stopped(e)) {
         if (gb_catalog_of(e) != NULL) {
             gb_catalog_of(e)->have_tags_changed = true;
         }
@@ -28140,7 +28251,7 @@ void gb_mirror_check(const gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
     GB_ASSERT(c->mirror_count <= GB_TAGS_MAX);
-    if (c->have_tags_changed || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+    if (c->have_tags_changed || engine_is_ending(e) || e->own.kept != NULL) {
         return;
     }
     for (uint32_t i = 0; i < c->mirror_count; i++) {
@@ -28827,7 +28938,7 @@ static void check_own_instance__own(const gb_engine *e, const gb_own_instance *o
         GB_ASSERT(best->key < in->health || !has_lesser_id__own(&own->candidate, best));
     }
 
-    if (own->is_outdated || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+    if (own->is_outdated || engine_is_ending(e) || e->own.kept != NULL) {
         return;
     }
     const gb_record *published =
@@ -30384,11 +30495,11 @@ void gb_catalog_sources_check(const gb_engine *e)
 void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    if (!e->is_stopped && !e->is_leaving) {
+    if (!engine_is_ending(e)) {
         (void)gb_shared_end_restore(e);
         e->join.is_joining = true;
         e->join.awaits_seeds = false;
-        e->rings.dial_check_at = e->now;
+        engine_plan(e, JOB_DIALS, e->now);
     }
 }
 
@@ -30396,7 +30507,7 @@ gb_err gb_engine_set(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group,
                      uint8_t type, gb_slice value, uint32_t ttl_ms)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (lane == GB_LANE_MEMBERSHIP || lane >= GB_LANE_COUNT) {
@@ -30419,7 +30530,7 @@ gb_err gb_engine_set_ordered(gb_engine *e, gb_time_us now, gb_slice group, gb_sl
 gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group, gb_slice key)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (lane == GB_LANE_MEMBERSHIP || lane >= GB_LANE_COUNT) {
@@ -30432,14 +30543,14 @@ gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice gro
 bool gb_engine_admits_at_once(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    return !e->is_stopped && !e->is_leaving && admit_is_open(e);
+    return !engine_is_ending(e) && admit_is_open(e);
 }
 
 gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     return self_set_fact(e, group, key, value);
@@ -30454,7 +30565,7 @@ gb_err gb_engine_dial(gb_engine *e, gb_time_us now, gb_slice name, uint64_t gene
                       gb_time_us timeout_us, bool is_reserved)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     return probe_for_host(e, name, generation, timeout_us, is_reserved) ? GB_OK : GB_EFULL;
@@ -30548,10 +30659,10 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
     flow_configure(e, &before);
     gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max,
                       e->settings.tombstone_grace_us);
-    e->rounds.round_at = earlier(e->rounds.round_at, e->now + e->settings.gossip_interval_us);
+    engine_plan(e, JOB_ROUND, e->now + e->settings.gossip_interval_us);
     e->join.revive_at = earlier(e->join.revive_at, e->now + e->settings.reconnect_interval_us);
-    e->retention.departed_check_at = e->now;
-    e->stall_at = e->now;
+    engine_plan(e, JOB_REAP, e->now);
+    engine_plan(e, JOB_STALLED_PULLS, e->now);
     pace_alert(e);
     ENGINE_EACH_LINK(e, link)
     {
@@ -30575,14 +30686,16 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
     }
     gb_engine_apply_settings(e, e->config != NULL ? &e->config->merged : settings);
     e->tick_us = e->settings.detector_tick_us;
-    e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
+    if (e->has_detector) {
+        engine_plan(e, JOB_DETECTOR_TICK, engine_next_tick(e, e->now));
+    }
 }
 
 void gb_engine_drain(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    if (!e->drain.is_draining) {
-        e->drain.is_draining = true;
+    if (e->phase == PHASE_RUNNING) {
+        gb_phase_advance(e, PHASE_DRAINING);
         e->drain.deadline = e->now + e->settings.leave_timeout_us;
         gb_last_holder_dial_seeds(e);
         (void)gb_catalog_change(e, now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
@@ -30601,14 +30714,13 @@ void gb_engine_skip_handlers(gb_engine *e)
 
 bool gb_engine_is_drained(const gb_engine *e)
 {
-    return e->drain.is_draining && !e->is_leaving && !e->is_stopped &&
-           e->now >= gb_leave_begins_at(e);
+    return engine_is_draining(e) && e->now >= gb_leave_begins_at(e);
 }
 
 void gb_engine_leave(gb_engine *e, gb_time_us now)
 {
     gb_engine_drain(e, now);
-    e->drain.should_leave = true;
+    gb_phase_advance(e, PHASE_DRAINING_TO_LEAVE);
     if (!gb_engine_is_drained(e)) {
         return;
     }
@@ -30618,7 +30730,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
     }
     gb_values_hand_over(e);
     gb_catalog_hand_over(e);
-    e->is_leaving = true;
+    gb_phase_advance(e, PHASE_LEAVING);
     e->join.is_joining = false;
 
     gb_time_us least = e->now + earlier(e->settings.leave_timeout_us, ENGINE_S);
@@ -30640,7 +30752,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
 gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
 {
     engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     return name.len > 0 ? gb_forget_everywhere(e, name) : GB_EUNKNOWN_NODE;
@@ -30649,8 +30761,7 @@ gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
 gb_err gb_engine_forget_missing(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    return e->is_stopped || e->is_leaving ? GB_ECLOSED
-                                          : gb_forget_everywhere(e, gb_slice_make(NULL, 0));
+    return engine_is_ending(e) ? GB_ECLOSED : gb_forget_everywhere(e, gb_slice_make(NULL, 0));
 }
 
 bool gb_engine_is_majority_blocked(const gb_engine *e)
@@ -30692,7 +30803,7 @@ static bool shows_trouble__commands(const gb_engine *e, const gb_peer__peer *pee
 void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
 {
     engine_at(e, now);
-    if (e->is_stopped || !e->has_detector) {
+    if (engine_is_stopped(e) || !e->has_detector) {
         return;
     }
     if (action->kind == GB_ACT_TICK) {
@@ -31074,7 +31185,7 @@ gb_time_us engine_after(const gb_engine *e, uint64_t pause, uint64_t interval)
     if (!e->has_detector || interval % e->tick_us != 0) {
         return e->now + pause;
     }
-    gb_time_us last_tick = e->tick_at - e->tick_us;
+    gb_time_us last_tick = e->agenda[JOB_DETECTOR_TICK] - e->tick_us;
     uint64_t ticks = (e->now + pause - last_tick + e->tick_us / 2) / e->tick_us;
     return last_tick + ticks * e->tick_us;
 }
@@ -31673,6 +31784,47 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link__l
     return GB_OK;
 }
 
+static bool is_legal__link_table(gb_link_state from, gb_link_state to)
+{
+    switch (to) {
+    case LINK_DIALLING:
+        return from == LINK_HELLO_WAIT;
+    case LINK_HELLO_SENT:
+        return from == LINK_DIALLING;
+    case LINK_HELLO_WAIT:
+        return from == LINK_DIALLING;
+    case LINK_HELD:
+        return from == LINK_HELLO_WAIT;
+    case LINK_WELCOMED:
+        return from == LINK_HELD;
+    case LINK_OPEN:
+        return from == LINK_HELLO_SENT || from == LINK_HELLO_WAIT || from == LINK_WELCOMED;
+    case LINK_CLOSING:
+        return true;
+    }
+    return false;
+}
+
+void gb_link_enter(gb_engine *e, gb_link__link *link, gb_link_state state)
+{
+    GB_ASSERT(is_legal__link_table(link->state, state));
+    e->table.dial_count -= link->state == LINK_DIALLING ? 1 : 0;
+    e->table.client_count -= link_is_client(link) ? 1 : 0;
+    link->state = state;
+    e->table.dial_count += link->state == LINK_DIALLING ? 1 : 0;
+    e->table.client_count += link_is_client(link) ? 1 : 0;
+
+
+
+    if (state != LINK_HELD && state != LINK_CLOSING) {
+        link->opened_at = e->now;
+    }
+
+    if (state == LINK_WELCOMED || state == LINK_OPEN) {
+        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+    }
+}
+
 static const gb_link_purpose dial_purposes__link_table[DIAL_REASON_COUNT] = {
     [DIAL_FOR_SEED] = PURPOSE_SEED,         [DIAL_FOR_RING] = PURPOSE_RING,
     [DIAL_FOR_LEAVE] = PURPOSE_RING,        [DIAL_FOR_VISIT] = PURPOSE_VISIT,
@@ -31691,11 +31843,10 @@ gb_link__link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uin
         return NULL;
     }
     link->is_dialled = true;
-    link->state = LINK_DIALLING;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.dial_host = gb_alloc_copy(e->allocator, host.base, host.len);
     link->dial.dial_port = port;
     link->dial.reason = (uint8_t)reason;
-    e->table.dial_count++;
     if (link->dial.dial_host == NULL) {
         link_free(e, link);
         return NULL;
@@ -31704,20 +31855,9 @@ gb_link__link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uin
     return link;
 }
 
-void link_leave_state(gb_engine *e, gb_link__link *link)
-{
-    if (link->state == LINK_DIALLING) {
-        e->table.dial_count--;
-    }
-    if (link->is_counted) {
-        link->is_counted = false;
-        e->table.client_count--;
-    }
-}
-
 void link_free(gb_engine *e, gb_link__link *link)
 {
-    link_leave_state(e, link);
+    gb_link_enter(e, link, LINK_CLOSING);
     gb_list_remove(&link->node);
     gb_list_remove(&link->touched);
     index_remove__link_table(e, link);
@@ -32179,7 +32319,7 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer__peer *peer)
 
 bool gb_link_has_leaver(const gb_engine *e, const gb_link__link *link)
 {
-    return e->is_leaving || link->peer->status == GB_STATUS_LEFT;
+    return engine_is_leaving(e) || link->peer->status == GB_STATUS_LEFT;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -32595,8 +32735,7 @@ void gb_push_tell_by(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t w
     }
     if (link->tree.i_have_count == 0 || at < link->tree.i_have_at) {
         link->tree.i_have_at = at;
-        e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
-        e->next_due = earlier(e->next_due, e->i_have_at);
+        engine_plan(e, JOB_I_HAVE, link->tree.i_have_at);
     }
     if (know->told_soon == 0 && !i_have_push__peer_versions(e, link, slot)) {
         link_doom(link, GB_CLOSE_BY_US);
@@ -32617,6 +32756,42 @@ void raise_known(gb_engine *e, gb_link__link *link, uint32_t slot, gb_lane lane,
     }
 }
 #pragma pop_macro("ENGINE_I_HAVE_DELAY")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/core/phase.c"
+
+
+
+
+
+
+
+static bool is_legal__phase(gb_phase from, gb_phase to)
+{
+    switch (to) {
+    case PHASE_STOPPING:
+        return true;
+    case PHASE_STOPPED:
+        return from == PHASE_LEAVING || from == PHASE_STOPPING;
+    default:
+        return to == from + 1;
+    }
+}
+
+void gb_phase_advance(gb_engine *e, gb_phase phase)
+{
+    if (phase <= e->phase) {
+        return;
+    }
+    GB_ASSERT(is_legal__phase(e->phase, phase));
+    if (phase == PHASE_LEAVING) {
+        e->end_cause = END_LEAVE;
+    } else if (phase == PHASE_STOPPING && e->end_cause == END_NONE) {
+        e->end_cause = END_REFUSAL;
+    }
+    e->phase = phase;
+    GB_ASSERT(engine_is_ending(e) == (e->end_cause != END_NONE));
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_KEY_COUNT_MIN")
@@ -33348,7 +33523,7 @@ static bool take_source__transfer(gb_engine *e, gb_link__link *link, gb_peer__pe
     }
     link->pull.pull_count++;
     link->pull.pull_at = e->now;
-    e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
+    engine_plan(e, JOB_STALLED_PULLS, e->now + e->settings.pull_stall_us);
     return true;
 }
 
@@ -33554,7 +33729,8 @@ static void check_lane__transfer(const gb_engine *e, const gb_transfer__transfer
     case TRANSFER_PULLING:
     case TRANSFER_RESETTING:
 
-        GB_ASSERT(link_find(e, transfer->pull.source) != NULL && e->stall_at != GB_NO_TIME);
+        GB_ASSERT(link_find(e, transfer->pull.source) != NULL &&
+                  engine_is_planned(e, JOB_STALLED_PULLS));
         break;
     case TRANSFER_REFUSED:
         GB_ASSERT(!has_goal && transfer->whole_version == 0);
@@ -33680,13 +33856,24 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 
 #define ENGINE_FLUSH_PASSES 8u
 
+static bool has_due_flush_job__engine(const gb_engine *e)
+{
+    for (gb_job job = JOB_FIRST_OF_FLUSH; job < JOB_POLL; job++) {
+        if (engine_is_due(e, job)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_unsettled__engine(const gb_engine *e)
 {
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return false;
     }
-    if (e->is_stopping || e->rings.is_ring_dirty || e->probing.is_probe_due ||
-        e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
+    if (e->phase == PHASE_STOPPING || e->rings.is_ring_dirty || e->probing.is_probe_due ||
+        e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e) ||
+        has_due_flush_job__engine(e)) {
         return true;
     }
     return e->table.has_doomed || e->catalog.is_dirty || e->timeline.checks == CHECKS_CHANGED ||
@@ -33696,10 +33883,10 @@ static bool is_unsettled__engine(const gb_engine *e)
 
 void engine_settle(gb_engine *e)
 {
-    if (e->is_stopping && !e->is_stopped) {
+    if (e->phase == PHASE_STOPPING) {
         engine_stop(e);
     }
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
     self_settle(e);
@@ -33717,7 +33904,7 @@ void engine_settle(gb_engine *e)
     GB_LIST_EACH(node, &e->table.touched)
     {
         gb_link__link *link = GB_CONTAINER_OF(node, gb_link__link, touched);
-        if (link->is_doomed && link->is_counted) {
+        if (link->is_doomed && link_is_client(link)) {
             link_close(e, link, link->doom_cause);
         }
     }
@@ -33808,6 +33995,21 @@ static gb_err engine_open_map__engine(gb_engine *e, const gb_engine_options *o)
     return engine_publish_self(e);
 }
 
+static void plan_first_jobs__engine(gb_engine *e)
+{
+    for (gb_job job = 0; job < JOB_COUNT; job++) {
+        engine_unplan(e, job);
+    }
+    if (e->has_detector) {
+        engine_plan(e, JOB_DETECTOR_TICK, engine_next_tick(e, e->now));
+    }
+    engine_plan(e, JOB_ROUND, e->now + e->settings.gossip_interval_us);
+    engine_plan(e, JOB_VISIT,
+                e->now + ENGINE_RANDOM_INTERVAL / 2 +
+                    gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL));
+    engine_plan(e, JOB_TREE, e->now);
+}
+
 gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engine **out,
                       gb_err_info *info)
 {
@@ -33835,13 +34037,9 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     gb_list_init(&e->table.links);
     gb_list_init(&e->table.clients);
     gb_list_init(&e->table.touched);
-    e->i_have_at = GB_NO_TIME;
-    e->stall_at = GB_NO_TIME;
-    e->links_look_at = GB_NO_TIME;
     gb_list_init(&e->probing.probes);
     gb_list_init(&e->nat.attempts);
     gb_list_init(&e->nat.tunnels);
-    e->nat.due_at = GB_NO_TIME;
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     gb_timeline_init(&e->timeline, options->generation);
@@ -33851,8 +34049,6 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
                   GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | GB_FEATURE_FORGET |
                   (e->has_detector ? GB_FEATURE_SKIP : 0);
-    e->calls.due_at = GB_NO_TIME;
-    e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
     e->client_count_max = e->link_count_max / 4;
@@ -33861,26 +34057,14 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     engine_fill_settings(&e->settings);
     flow_init(e);
     e->rings.is_mesh = true;
-    e->rings.mesh_at = GB_NO_TIME;
-    e->leave_deadline = GB_NO_TIME;
     e->join.founded_at = GB_NO_TIME;
-    e->join.search_at = GB_NO_TIME;
     e->join.is_seed = (options->join_flags & GB_JOIN_IS_SEED) != 0;
     e->sync.awaited_members = options->minimum_members;
     e->sync.awaits_former = (options->join_flags & GB_JOIN_AWAITS_FORMER_MEMBERS) != 0;
-    e->rounds.round_at = now + e->settings.gossip_interval_us;
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
-    e->rounds.random_at =
-        now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
     e->join.revive_at = now + e->settings.reconnect_interval_us;
     e->tick_us = e->settings.detector_tick_us;
-    e->tick_at = engine_next_tick(e, now);
-    e->expire_at = GB_NO_TIME;
-    e->copies_expire_at = GB_NO_TIME;
-    e->handover_at = GB_NO_TIME;
-    e->tombstones.purge_at = GB_NO_TIME;
-    e->retention.departed_check_at = GB_NO_TIME;
-    e->adoption.verdict_check_at = GB_NO_TIME;
+    plan_first_jobs__engine(e);
 
     err = GB_ENOMEM;
     e->cluster = gb_alloc_copy(allocator, options->cluster.base, options->cluster.len);
@@ -33960,7 +34144,7 @@ gb_err gb_engine_accepted(gb_engine *e, gb_time_us now, uint8_t role, gb_slice h
                           uint64_t *out)
 {
     engine_at(e, now);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return GB_ECLOSED;
     }
     if (!make_room(e, role)) {
@@ -33988,11 +34172,9 @@ void gb_engine_connected(gb_engine *e, gb_time_us now, uint64_t id)
     if (link == NULL || link->state != LINK_DIALLING) {
         return;
     }
-    e->table.dial_count--;
     link->nat.round_trip_us = (uint32_t)earlier(e->now - link->opened_at, ENGINE_S);
 
-    link->state = link->is_dialled ? LINK_HELLO_SENT : LINK_HELLO_WAIT;
-    link->opened_at = e->now;
+    gb_link_enter(e, link, link->is_dialled ? LINK_HELLO_SENT : LINK_HELLO_WAIT);
     link->heard_at = e->now;
     gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
     if (link->is_dialled) {
@@ -34058,7 +34240,7 @@ void gb_engine_renew_links(gb_engine *e)
     {
         link_of(node)->dial.is_outdated = true;
     }
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 
 void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, gb_slice text)
@@ -34086,78 +34268,74 @@ void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, 
 
 static void tick_map__engine(gb_engine *e)
 {
-    if (e->now >= e->expire_at) {
+    if (engine_take_due(e, JOB_EXPIRE_OWN)) {
         uint8_t lane_mask = 0;
         know_before_change(e, e->self);
         gb_time_us next = gb_map_expire(e->map, e->now, 1000, &lane_mask);
-        e->expire_at =
-            next == GB_NO_TIME ? GB_NO_TIME : (next > e->now ? next : e->now + ENGINE_MS);
+        engine_plan(e, JOB_EXPIRE_OWN, next > e->now ? next : e->now + ENGINE_MS);
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             if ((lane_mask & GB_LANE_BIT(lane)) != 0) {
                 push_own(e, (gb_lane)lane);
             }
         }
     }
-    if (e->now >= e->copies_expire_at) {
+    if (engine_take_due(e, JOB_EXPIRE_COPIES)) {
         gb_map_expire_copies(e->map, e->now, 1000);
         gb_time_us next = gb_map_copies_expire_at(e->map);
-        e->copies_expire_at = next > e->now ? next : e->now + ENGINE_MS;
+        engine_plan(e, JOB_EXPIRE_COPIES, next > e->now ? next : e->now + ENGINE_MS);
     }
-    if (e->now >= e->handover_at) {
+    if (engine_take_due(e, JOB_HANDOVER)) {
         handover_work(e);
     }
-    if (e->now >= e->tombstones.purge_at) {
+    if (engine_take_due(e, JOB_PURGE)) {
         engine_purge(e);
     }
-    if (e->now >= e->retention.departed_check_at) {
+    if (engine_take_due(e, JOB_REAP)) {
         gb_map_expire_graves(e->map, e->now);
-        e->retention.departed_check_at = peer_forget_departed(e);
+        engine_plan(e, JOB_REAP, peer_forget_departed(e));
     }
-    if (e->now >= e->rings.mesh_at) {
+    if (engine_is_due(e, JOB_MESH)) {
         e->rings.is_ring_dirty = true;
     }
-    if (e->now >= e->adoption.verdict_check_at) {
-        e->adoption.verdict_check_at = peer_believe_verdicts(e);
+    if (engine_take_due(e, JOB_VERDICTS)) {
+        engine_plan(e, JOB_VERDICTS, peer_believe_verdicts(e));
     }
+}
+
+static void tick_detector__engine(gb_engine *e)
+{
+    gb_time_us due_at = e->agenda[JOB_DETECTOR_TICK];
+    engine_unplan(e, JOB_DETECTOR_TICK);
+    gb_event event = event_make(e, GB_EVENT_TICK);
+    effect_notify(e, &event);
+    overload_note_timer(e, due_at + e->tick_us / 8);
+
+    gb_time_us next = due_at + e->tick_us;
+    engine_plan(e, JOB_DETECTOR_TICK, next > e->now ? next : engine_next_tick(e, e->now));
 }
 
 void gb_engine_tick(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
-    if (e->has_detector && e->now >= e->tick_at) {
-        gb_event event = event_make(e, GB_EVENT_TICK);
-        effect_notify(e, &event);
-        overload_note_timer(e, e->tick_at + e->tick_us / 8);
-
-        e->tick_at += e->tick_us;
-        if (e->tick_at <= e->now) {
-            e->tick_at = engine_next_tick(e, e->now);
-        }
+    if (engine_is_due(e, JOB_DETECTOR_TICK)) {
+        tick_detector__engine(e);
     }
     tick_map__engine(e);
 }
 
 gb_time_us gb_engine_deadline(const gb_engine *e)
 {
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
 
         return e->table.link_count == 0 ? GB_NO_TIME : e->now + ENGINE_RETRY;
     }
-    gb_time_us at = e->has_detector ? e->tick_at : GB_NO_TIME;
-    at = earlier(at, e->expire_at);
-    at = earlier(at, e->copies_expire_at);
-    at = earlier(at, e->handover_at);
-    at = earlier(at, e->tombstones.purge_at);
-    at = earlier(at, e->retention.departed_check_at);
-    at = earlier(at, e->adoption.verdict_check_at);
-    at = earlier(at, e->rings.mesh_at);
-    at = earlier(at, e->leave_deadline);
-    at = earlier(at, e->next_due);
-    at = earlier(at, e->calls.due_at);
-    at = earlier(at, e->catalog.due_at);
+    gb_time_us at = GB_NO_TIME;
+    for (gb_job job = 0; job < JOB_COUNT; job++) {
+        at = earlier(at, e->agenda[job]);
+    }
     return at;
 }
 
@@ -34174,7 +34352,7 @@ static gb_time_us config_due__engine(gb_engine *e)
 static void flush_work__engine(gb_engine *e)
 {
     engine_settle(e);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
     if (e->rings.is_ring_dirty) {
@@ -34184,17 +34362,20 @@ static void flush_work__engine(gb_engine *e)
     if (e->rings.has_seen_zone) {
         zones_work(e);
     }
-    if (e->catalog.is_dirty || e->now >= e->catalog.due_at) {
+    if (e->catalog.is_dirty || engine_is_due(e, JOB_CATALOG)) {
         gb_catalog_work(e);
     }
-    gossip_round(e);
+    if (engine_take_due(e, JOB_ROUND)) {
+        gossip_round(e);
+    }
+    engine_unplan(e, JOB_POLL);
     gb_time_us at = flow_judge(e);
     at = earlier(at, admit_due(e));
     at = earlier(at, gb_gather_due(e));
     at = earlier(at, push_due(e));
-    at = earlier(at, pull_due(e));
+    pull_due(e);
     at = earlier(at, probe_due(e));
-    at = earlier(at, gossip_due(e));
+    gossip_due(e);
     join_check(e);
     at = earlier(at, join_due(e));
     at = earlier(at, gb_continuity_work(e));
@@ -34207,7 +34388,7 @@ static void flush_work__engine(gb_engine *e)
     if (e->shared.is_used) {
         at = earlier(at, gb_values_work(e, gb_sync_has_lanes(e, GB_LANE_SYSTEM)));
     }
-    if (e->now >= e->nat.due_at) {
+    if (engine_take_due(e, JOB_NAT)) {
         traversal_work(e);
     }
     if (!e->sync.is_synced) {
@@ -34217,19 +34398,19 @@ static void flush_work__engine(gb_engine *e)
         messaging_work(e);
     }
     at = earlier(at, gb_continuity_confirm(e));
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         leave_reach_neighbours(e);
     }
-    at = earlier(at, ring_due(e));
-    if (e->now >= e->tree.look_at) {
+    if (engine_take_due(e, JOB_DIALS)) {
+        ring_due(e);
+    }
+    if (engine_take_due(e, JOB_TREE)) {
         ring_tree_work(e);
     }
-    at = earlier(at, e->tree.look_at);
-    at = earlier(at, e->nat.due_at);
-    e->next_due = earlier(at, self_refutation_due(e));
+    engine_plan(e, JOB_POLL, earlier(at, self_refutation_due(e)));
     GB_LIST_EACH(node, &e->table.links)
     {
-        if (!e->is_leaving) {
+        if (!engine_is_leaving(e)) {
             break;
         }
         link_touch(link_of(node));
@@ -34245,7 +34426,7 @@ static void flush_work__engine(gb_engine *e)
         }
         if (link_is_member(link)) {
             feed_link(e, link);
-            if (e->is_leaving) {
+            if (engine_is_leaving(e)) {
                 leave_feed(e, link);
             }
         }
@@ -34253,12 +34434,12 @@ static void flush_work__engine(gb_engine *e)
             gb_push_share_send(e, link);
         }
     }
-    if (e->is_leaving) {
-        e->next_due = earlier(e->next_due, leave_check(e));
-    } else if (e->drain.is_draining) {
-        e->next_due = earlier(e->next_due, gb_leave_begins_at(e));
+    if (engine_is_leaving(e)) {
+        engine_plan(e, JOB_POLL, earlier(leave_check(e), e->leave_deadline));
+    } else if (engine_is_draining(e)) {
+        engine_plan(e, JOB_POLL, gb_leave_begins_at(e));
     }
-    if (e->drain.should_leave) {
+    if (e->phase == PHASE_DRAINING_TO_LEAVE) {
         gb_engine_leave(e, e->now);
     }
 }
@@ -34273,14 +34454,14 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
         has_work = is_unsettled__engine(e);
     }
     if (has_work) {
-        e->next_due = earlier(e->next_due, e->now + ENGINE_RETRY);
+        engine_plan(e, JOB_POLL, e->now + ENGINE_RETRY);
     }
     GB_LIST_EACH_SAFE(node, next, &e->table.touched)
     {
         gb_link__link *link = GB_CONTAINER_OF(node, gb_link__link, touched);
         if (link->state == LINK_CLOSING ? !link_tell_close(e, link)
                                         : link->out.len > 0 && !effect_send(e, link)) {
-            e->next_due = earlier(e->next_due, e->now + ENGINE_RETRY);
+            engine_plan(e, JOB_POLL, e->now + ENGINE_RETRY);
         } else if (link->state == LINK_CLOSING) {
             link_free(e, link);
         } else if (!link->is_doomed) {
@@ -34599,7 +34780,7 @@ static void check_link_lists__inspect(const gb_engine *e)
     uint32_t count = 0;
     ENGINE_EACH_LINK(e, link)
     {
-        GB_ASSERT(!link->is_counted && link_find(e, link->id) == link);
+        GB_ASSERT(!link_is_client(link) && link_find(e, link->id) == link);
         count++;
     }
     ENGINE_EACH_CLIENT(e, link)
@@ -34624,7 +34805,7 @@ void gb_engine_check(const gb_engine *e)
     for (uint32_t i = 0; i < e->table.link_count; i++) {
         const gb_link__link *link = e->table.link_index[i].link;
         client_links += link->role == GB_ROLE_CLIENT ? 1 : 0;
-        clients += link->role == GB_ROLE_CLIENT && link->is_counted ? 1 : 0;
+        clients += link_is_client(link) ? 1 : 0;
         dials += link->state == LINK_DIALLING ? 1 : 0;
         GB_ASSERT(link->id <= e->table.link_no);
         if (link->peer != NULL) {
@@ -34638,8 +34819,8 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(!link->is_doomed ||
                   (e->table.has_doomed && gb_list_node_is_linked(&link->touched)));
         GB_ASSERT(link->tree.i_have_count == 0 || !link_is_member(link) ||
-                  e->i_have_at <= link->tree.i_have_at);
-        GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
+                  e->agenda[JOB_I_HAVE] <= link->tree.i_have_at);
+        GB_ASSERT(link->pull.pull_count == 0 || engine_is_planned(e, JOB_STALLED_PULLS));
     }
     ring_check(e);
     gb_ring_tree_check(e);
@@ -34834,7 +35015,7 @@ gb_err gb_engine_read_lane(const gb_engine *e, gb_time_us now, gb_slice name, gb
 
 bool gb_engine_is_serving(const gb_engine *e)
 {
-    return e->join.is_joined && !e->drain.is_draining && !e->is_stopped;
+    return e->join.is_joined && e->phase == PHASE_RUNNING;
 }
 
 gb_handler_counts gb_engine_handler_counts(const gb_engine *e)
@@ -35323,7 +35504,8 @@ void act_tick(gb_engine *e, uint64_t interval_us)
     e->tick_us = interval_us == 0          ? e->settings.detector_tick_us
                  : least < ENGINE_TICK_MAX ? least
                                            : ENGINE_TICK_MAX;
-    e->tick_at = engine_next_tick(e, e->now);
+    engine_unplan(e, JOB_DETECTOR_TICK);
+    engine_plan(e, JOB_DETECTOR_TICK, engine_next_tick(e, e->now));
 }
 #pragma pop_macro("ENGINE_TICK_MAX")
 #pragma pop_macro("VERDICT_MESH_DELAY")
@@ -35770,8 +35952,7 @@ gb_err peer_renew(gb_engine *e, gb_peer__peer *peer, uint64_t generation)
     gb_ring_member_changed(e, &before, peer);
     gb_count_early_accusations(e, peer);
 
-    e->retention.departed_check_at =
-        earlier(e->retention.departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
+    engine_plan(e, JOB_REAP, e->now + ENGINE_RETRACT_PAUSE);
     if (peer->is_announced) {
         peer_notify(e, peer, e->reports_restart_early ? GB_CHANGE_RESTARTED : GB_CHANGE_UPDATED);
     }
@@ -36706,7 +36887,7 @@ static void on_older_generation__probe_dial(gb_engine *e, gb_probe_op *op, const
 static void on_answered__probe_dial(gb_engine *e, gb_probe_op *op, const gb_link__link *link)
 {
     gb_peer__peer *target = gb_probe_op_target(e, op);
-    if (target != NULL && !e->is_stopped) {
+    if (target != NULL && !engine_is_stopped(e)) {
         peer_proved_diallable(e, target, link);
     }
 
@@ -37279,7 +37460,7 @@ static void resolve_name_conflict__probe_report(gb_engine *e, const gb_probe_op 
         gb_event event = event_make(e, GB_EVENT_REPLACED);
         event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
         effect_notify(e, &event);
-        e->is_stopping = true;
+        gb_phase_advance(e, PHASE_STOPPING);
         return;
     }
     gb_engine_note_renewal(e, link_find(e, op->link),
@@ -37322,7 +37503,7 @@ static void report__probe_report(gb_engine *e, const gb_probe_op *op, uint8_t ou
 
 static bool needs_visit__probe_report(const gb_engine *e, const gb_peer__peer *target)
 {
-    if (!e->join.is_joined || e->is_leaving || target->dialling != NULL) {
+    if (!e->join.is_joined || engine_is_leaving(e) || target->dialling != NULL) {
         return false;
     }
     if (target->link != NULL) {
@@ -37408,7 +37589,7 @@ static bool should_keep__probe_report(const gb_engine *e, const gb_probe_op *op)
 void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
 {
     GB_ASSERT(op->state != PROBE_NEW);
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         gb_probe_op_close(e, op);
         return;
     }
@@ -38081,7 +38262,7 @@ static void return_from_absence__retention(gb_engine *e)
             link_doom(link, GB_CLOSE_BY_US);
         }
     }
-    e->retention.departed_check_at = e->now;
+    engine_plan(e, JOB_REAP, e->now);
 }
 
 void gb_retention_note_contact(gb_engine *e)
@@ -38243,7 +38424,7 @@ gb_err engine_publish_self(gb_engine *e)
                       (e->keeps_no_config ? GB_NODE_RECORD_KEEPS_NO_CONFIG : 0) |
                       (e->config != NULL ? GB_NODE_RECORD_HOLDS_CONFIG : 0) |
                       (e->shared.is_kept ? GB_NODE_RECORD_HOLDS_SHARED : 0) |
-                      (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
+                      (engine_is_leaving(e) ? GB_NODE_RECORD_LEFT : 0) |
                       (takes_calls ? GB_NODE_RECORD_TAKES_CALLS : 0) |
                       (takes_calls && !e->calls.hides_batches ? GB_NODE_RECORD_TAKES_BATCHES : 0) |
                       (takes_calls && !e->rings.ignores_zones ? GB_NODE_RECORD_FOLLOWS_ZONES : 0)),
@@ -38511,8 +38692,7 @@ void plan_forgetting(gb_engine *e, const gb_peer__peer *peer)
     uint64_t age = e->now - peer->departed_at;
     uint64_t most = e->settings.departed_retention_us;
     gb_time_us at = e->now + (age < most ? most - age : ENGINE_MS);
-    e->retention.departed_check_at =
-        at < e->retention.departed_check_at ? at : e->retention.departed_check_at;
+    engine_plan(e, JOB_REAP, at);
 }
 
 void peer_set_status(gb_engine *e, gb_peer__peer *peer, uint8_t status)
@@ -38649,7 +38829,7 @@ static gb_err check_room__tags(const gb_engine *e, const gb_tag_changes *changes
 static gb_err begin_change__tags(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
-    return e->is_stopped || e->is_leaving ? GB_ECLOSED : self_publish_kept(e);
+    return engine_is_ending(e) ? GB_ECLOSED : self_publish_kept(e);
 }
 
 gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)
@@ -38743,7 +38923,7 @@ void verdict_is_current(gb_engine *e, const gb_peer__peer *peer)
 {
     if (!e->has_detector) {
         e->adoption.verdicts[peer->slot].doubted_until = 0;
-        e->adoption.verdict_check_at = e->now;
+        engine_plan(e, JOB_VERDICTS, e->now);
     }
 }
 
@@ -38767,7 +38947,7 @@ void peer_was_not_found(gb_engine *e, const gb_peer__peer *peer, uint8_t cause)
     if (cause == GB_CLOSE_REFUSED || cause == GB_CLOSE_UNREACHABLE) {
         e->adoption.verdicts[peer->slot].dial_count = ENGINE_VERDICT_DIALS_MAX;
     }
-    e->adoption.verdict_check_at = e->now + ENGINE_MS;
+    engine_plan(e, JOB_VERDICTS, e->now + ENGINE_MS);
 }
 
 void adopt_verdicts(gb_engine *e, gb_peer__peer *peer)
@@ -38785,7 +38965,7 @@ void adopt_verdicts(gb_engine *e, gb_peer__peer *peer)
         bool is_new_here = e->now < peer->known_since + ENGINE_VERDICT_AGE;
         verdict->since = e->now;
         verdict->doubted_until = is_new_here ? 0 : e->now + ENGINE_VERDICT_DOUBT;
-        e->adoption.verdict_check_at = e->now;
+        engine_plan(e, JOB_VERDICTS, e->now);
     } else if (peer->link != NULL) {
         peer_was_heard(e, peer, peer->link->heard_at);
     }
@@ -39020,7 +39200,7 @@ uint8_t *channel_grow(gb_out *buffer, size_t size)
 
 void gb_channel_dial(gb_engine *e, gb_peer__peer *peer)
 {
-    if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
+    if (peer->link == NULL && peer->dialling == NULL && !engine_is_leaving(e)) {
         (void)ring_dial(e, peer, DIAL_FOR_CALL);
     }
 }
@@ -40509,7 +40689,7 @@ static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_messa
     }
 
 
-    if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
+    if (in->kind != GB_CALL_RECEIPT && e->phase >= PHASE_DRAINING && in->parent != 0) {
         return GB_ENO_HANDLER;
     }
     if (in->kind == GB_CALL_REQUEST &&
@@ -41200,9 +41380,9 @@ void messaging_work(gb_engine *e)
     gb_messaging *m = e->calls.state;
     bool is_awaited =
         m->receipt_count + m->paced_count > 0 && m->change_no != gb_map_change_no(e->map);
-    if (e->now >= e->calls.due_at || is_awaited || m->early_count > 0 ||
+    if (engine_is_due(e, JOB_CALLS) || is_awaited || m->early_count > 0 ||
         (m->sync_count > 0 && sync_check(e))) {
-        e->calls.due_at = GB_NO_TIME;
+        engine_unplan(e, JOB_CALLS);
         m->change_no = gb_map_change_no(e->map);
         inbound_work(e);
         outbound_work(e);
@@ -41350,7 +41530,7 @@ gb_err gb_emit_check(const gb_call *given, gb_call *call, gb_err_info *info)
 
 static gb_err prepare__messaging(gb_engine *e, const gb_call *call)
 {
-    if (e->is_stopped || e->is_leaving || (e->features & GB_FEATURE_CALLS) == 0) {
+    if (engine_is_ending(e) || (e->features & GB_FEATURE_CALLS) == 0) {
         return GB_ECLOSED;
     }
     if (call->payload.len > e->settings.value_size_max) {
@@ -41801,7 +41981,7 @@ static void advance_early_receipt__outbound(gb_engine *e, gb_outbound *call, gb_
 static bool must_wait_for_timeline__outbound(const gb_engine *e, const gb_outbound *call)
 {
     const gb_timeline *t = &e->timeline;
-    return call->message.kind == GB_CALL_RECEIPT && !e->is_leaving &&
+    return call->message.kind == GB_CALL_RECEIPT && !engine_is_leaving(e) &&
            (gb_timeline_is_in_doubt(t) ||
             (call->is_shared && gb_timeline_is_catching_up(t) && e->rings.alive_count > 0));
 }
@@ -44539,7 +44719,6 @@ void ring_dial_failed(gb_engine *e, gb_peer__peer *peer)
     peer->dial_failures = (peer->dial_failures < 63 ? peer->dial_failures + 1u : 8u) & 63u;
     peer->is_visit_due = false;
     peer->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
-    e->rings.dial_check_at = e->now;
 }
 
 static gb_link__link *dial_address__dial(gb_engine *e, gb_peer__peer *peer, gb_dial_reason reason,
@@ -44560,7 +44739,7 @@ static void race_enter__dial(gb_engine *e, gb_link__link *link, uint8_t index, u
     link->dial.address_index = index;
     link->dial.untried_count = untried_count;
     link->dial.next_at = e->now + ENGINE_DIAL_STAGGER;
-    e->rings.dial_check_at = earlier(e->rings.dial_check_at, link->dial.next_at);
+    engine_plan(e, JOB_DIALS, link->dial.next_at);
 }
 
 bool ring_dial(gb_engine *e, gb_peer__peer *peer, gb_dial_reason reason)
@@ -44591,7 +44770,7 @@ static bool race_advance__dial(gb_engine *e, gb_peer__peer *peer)
     gb_node_record memory;
     const gb_address *addresses;
     uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    if (latest->dial.untried_count == 0 || count == 0 || e->is_stopped) {
+    if (latest->dial.untried_count == 0 || count == 0 || engine_is_stopped(e)) {
         return false;
     }
     uint8_t index = (uint8_t)((latest->dial.address_index + 1) % count);
@@ -44753,7 +44932,7 @@ static gb_time_us dial_wanted__dial(gb_engine *e, bool *has_all_neighbours)
             continue;
         }
         *has_all_neighbours = false;
-        if (peer->dialling != NULL || e->is_leaving) {
+        if (peer->dialling != NULL || engine_is_leaving(e)) {
             continue;
         }
         gb_time_us at = plan_dial__dial(e, peer);
@@ -44793,20 +44972,17 @@ static gb_time_us renew_next_link__dial(gb_engine *e)
             next = link->peer;
         }
     }
-    if (next == NULL || e->is_leaving) {
+    if (next == NULL || engine_is_leaving(e)) {
         return GB_NO_TIME;
     }
     bool has_dialled = next->dial_at <= e->now && ring_dial(e, next, DIAL_FOR_RING);
     return has_dialled ? GB_NO_TIME : next->dial_at;
 }
 
-gb_time_us ring_due(gb_engine *e)
+void ring_due(gb_engine *e)
 {
     if (!(e->join.is_joining || e->join.is_joined)) {
-        return GB_NO_TIME;
-    }
-    if (e->now < e->rings.dial_check_at) {
-        return e->rings.dial_check_at;
+        return;
     }
     bool has_all_neighbours;
     gb_time_us next = dial_wanted__dial(e, &has_all_neighbours);
@@ -44816,8 +44992,7 @@ gb_time_us ring_due(gb_engine *e)
         gb_time_us at = earlier(race_due__dial(e, link), drop_unwanted__dial(e, link, has_all_neighbours));
         next = at < next ? at : next;
     }
-    e->rings.dial_check_at = next;
-    return next;
+    engine_plan(e, JOB_DIALS, next);
 }
 #pragma pop_macro("ENGINE_DIAL_STAGGER")
 #pragma pop_macro("ENGINE_DISPLACED_GRACE")
@@ -45354,16 +45529,15 @@ static uint64_t search_interval__revive(const gb_engine *e)
 
 void gb_revive_search_after(gb_engine *e, uint64_t spent_us)
 {
-    if (!e->join.is_joined || e->join.seed_count == 0) {
+    if (!e->join.is_joined || engine_is_leaving(e) || e->join.seed_count == 0) {
         return;
     }
     uint64_t interval = search_interval__revive(e);
 
 
-    if (e->join.search_at > e->now + interval + interval / 2) {
+    if (e->agenda[JOB_SEED_SEARCH] > e->now + interval + interval / 2) {
         uint64_t pause = interval / 2 + gb_rng_below(&e->rng, interval + 1);
-        e->join.search_at = e->now + 1 + pause - earlier(pause, spent_us);
-        e->next_due = earlier(e->next_due, e->join.search_at);
+        engine_plan(e, JOB_SEED_SEARCH, e->now + 1 + pause - earlier(pause, spent_us));
     }
 }
 
@@ -45464,8 +45638,8 @@ void join_somebody_departed(gb_engine *e)
 
 
     bool is_large = e->rings.alive_count >= ENGINE_SEARCH_DIALS;
-    gb_revive_search_after(e, is_large && e->join.search_at == GB_NO_TIME ? search_interval__revive(e) / 2
-                                                                          : 0);
+    gb_revive_search_after(
+        e, is_large && !engine_is_planned(e, JOB_SEED_SEARCH) ? search_interval__revive(e) / 2 : 0);
 }
 
 
@@ -45496,7 +45670,7 @@ static void revive__revive(gb_engine *e)
     }
     (void)revive_seed__revive(e, false);
 
-    for (uint32_t i = 0; i < e->join.seed_count && e->join.search_at == GB_NO_TIME; i++) {
+    for (uint32_t i = 0; i < e->join.seed_count && !engine_is_planned(e, JOB_SEED_SEARCH); i++) {
         if (gb_revive_is_missing(e, &e->join.seeds[i])) {
             gb_revive_search_soon(e);
         }
@@ -45546,13 +45720,10 @@ gb_time_us gb_revive_due(gb_engine *e)
         e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
         revive__revive(e);
     }
-    if (e->now >= e->join.search_at) {
-        e->join.search_at = GB_NO_TIME;
-        if (revive_seed__revive(e, true)) {
-            gb_revive_search_soon(e);
-        }
+    if (engine_take_due(e, JOB_SEED_SEARCH) && revive_seed__revive(e, true)) {
+        gb_revive_search_soon(e);
     }
-    gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
+    gb_time_us at = e->join.revive_at;
     return e->join.has_new_seeds ? earlier(at, dial_new_seeds__revive(e)) : at;
 }
 #pragma pop_macro("ENGINE_FRESH_DEATH")
@@ -45932,7 +46103,7 @@ void ring_note_change(gb_engine *e)
     e->tree.is_settled = false;
     e->tree.is_computed = false;
     e->tree.is_calm = false;
-    engine_look_at_tree(e, e->now + RING_SETTLE_TIME);
+    engine_plan(e, JOB_TREE, e->now + RING_SETTLE_TIME);
 }
 
 
@@ -46068,11 +46239,13 @@ void ring_update(gb_engine *e)
     uint32_t count = e->rings.alive_count + 1;
     bool may_be_mesh = count <= ring_mesh_kept_max(e);
     e->rings.is_mesh = may_be_mesh && (e->rings.is_mesh || count <= e->settings.full_mesh_max ||
-                                       e->now >= e->rings.mesh_at);
-    e->rings.mesh_at = may_be_mesh && !e->rings.is_mesh
-                           ? earlier(e->rings.mesh_at, e->now + RING_HYSTERESIS_TIME)
-                           : GB_NO_TIME;
-    if (e->is_stopped) {
+                                       engine_is_due(e, JOB_MESH));
+    if (may_be_mesh && !e->rings.is_mesh) {
+        engine_plan(e, JOB_MESH, e->now + RING_HYSTERESIS_TIME);
+    } else {
+        engine_unplan(e, JOB_MESH);
+    }
+    if (engine_is_stopped(e)) {
         return;
     }
     if (e->rings.is_mesh) {
@@ -46099,7 +46272,7 @@ void ring_update(gb_engine *e)
             know_set_default_lazy(e, link, !link->peer->is_on_trunk);
         }
     }
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 
 
@@ -46125,7 +46298,7 @@ static bool is_next_to_us__rings(const gb_engine *e, const gb_peer__peer *peer)
 static bool are_plain_rings__rings(const gb_engine *e, const gb_peer__peer *peer)
 {
     return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer->is_passed_over &&
-           !e->is_stopped && e->rings.alive_count > 1 &&
+           !engine_is_stopped(e) && e->rings.alive_count > 1 &&
            !(e->has_detector && (e->rings.blind_count > 0 || !peer_has_detector__rings(peer)));
 }
 
@@ -46166,9 +46339,9 @@ static bool is_among_detectors__rings(const gb_engine *e)
 
 void gb_ring_member_changed(gb_engine *e, const gb_peer__peer *before, const gb_peer__peer *peer)
 {
-    if (e->rings.is_ring_dirty || e->rings.is_mesh || e->is_leaving || e->is_stopped ||
-        peer->is_wanted || peer->link != NULL || is_next_to_us__rings(e, peer) ||
-        gb_zones_have_neighbour(e, peer) || !is_among_detectors__rings(e)) {
+    if (e->rings.is_ring_dirty || e->rings.is_mesh || engine_is_ending(e) || peer->is_wanted ||
+        peer->link != NULL || is_next_to_us__rings(e, peer) || gb_zones_have_neighbour(e, peer) ||
+        !is_among_detectors__rings(e)) {
         e->rings.is_ring_dirty = true;
         return;
     }
@@ -46187,7 +46360,7 @@ void gb_ring_member_changed(gb_engine *e, const gb_peer__peer *before, const gb_
 void ring_check(const gb_engine *e)
 {
     gb_ring_order_check(e);
-    if (e->rings.is_ring_dirty || e->is_leaving || e->is_stopped) {
+    if (e->rings.is_ring_dirty || engine_is_ending(e)) {
         return;
     }
     uint32_t alive = 0;
@@ -46317,7 +46490,7 @@ static void sweep_end__seeds(gb_engine *e, gb_seed *seed)
 
 static void report_failure__seeds(gb_engine *e, gb_seed *seed, gb_err code, gb_slice text)
 {
-    if (code == GB_OK || seed->is_self || e->is_stopped || !is_failure_reported__seeds(e, seed)) {
+    if (code == GB_OK || seed->is_self || engine_is_stopped(e) || !is_failure_reported__seeds(e, seed)) {
         return;
     }
 
@@ -46525,7 +46698,7 @@ static void joined__seeds(gb_engine *e)
     }
     bool is_founding = event.flags != 0 && event.count > 1;
     e->join.founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
     gb_revive_search_soon(e);
 }
 
@@ -46582,13 +46755,15 @@ static GB_NOINLINE gb_time_us dial_due_seeds__seeds(gb_engine *e)
 
 gb_time_us join_due(gb_engine *e)
 {
-    if (!e->join.is_joining || e->is_leaving) {
+    if (!e->join.is_joining || engine_is_leaving(e)) {
+        engine_unplan(e, JOB_SEED_SEARCH);
         return GB_NO_TIME;
     }
     if (e->join.is_joined) {
 
-        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
-        return e->now < at && !e->join.has_new_seeds ? at : gb_revive_due(e);
+        bool is_due = e->now >= e->join.revive_at || engine_is_due(e, JOB_SEED_SEARCH) ||
+                      e->join.has_new_seeds;
+        return is_due ? gb_revive_due(e) : e->join.revive_at;
     }
     return dial_due_seeds__seeds(e);
 }
@@ -46787,7 +46962,8 @@ static void drop_zones__zones(gb_engine *e)
 
 void zones_work(gb_engine *e)
 {
-    if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME || e->is_leaving) {
+    if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME ||
+        engine_is_leaving(e)) {
         return;
     }
     bool had_zones = e->rings.zones != NULL;
@@ -46797,7 +46973,7 @@ void zones_work(gb_engine *e)
         zones_want_neighbours(e);
     }
     if (had_zones || e->rings.zones != NULL) {
-        e->rings.dial_check_at = e->now;
+        engine_plan(e, JOB_DIALS, e->now);
         engine_look_at_nat(e);
     }
 }
@@ -46847,7 +47023,7 @@ gb_err self_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_
         push_own(e, lane);
         if (ttl_ms != 0) {
             gb_time_us at = e->now + (uint64_t)ttl_ms * ENGINE_MS;
-            e->expire_at = at < e->expire_at ? at : e->expire_at;
+            engine_plan(e, JOB_EXPIRE_OWN, at);
         }
     }
     return err;
@@ -47003,7 +47179,7 @@ static gb_err admit_one__admission(gb_engine *e)
     }
     push_own(e, lane);
     if (expires_us != GB_NO_TIME) {
-        e->expire_at = earlier(e->expire_at, expires_us > e->now ? expires_us : e->now + ENGINE_MS);
+        engine_plan(e, JOB_EXPIRE_OWN, expires_us > e->now ? expires_us : e->now + ENGINE_MS);
     }
     return GB_OK;
 }
@@ -47132,7 +47308,7 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
     if ((deltas->flags & GB_DELTAS_RESET) != 0) {
         e->stats.resets_received++;
     }
-    e->copies_expire_at = earlier(e->copies_expire_at, gb_map_copies_expire_at(e->map));
+    engine_plan(e, JOB_EXPIRE_COPIES, gb_map_copies_expire_at(e->map));
     if (result->is_staging && result->version_after == result->version_before) {
         return;
     }
@@ -48296,7 +48472,7 @@ static void floor_hold_ask_for_delivery__floor_holds(gb_engine *e, gb_floor_hold
 {
     gb_link__link *link = floor_hold_link__floor_holds(e, hold);
 
-    if (link == NULL || e->is_leaving) {
+    if (link == NULL || engine_is_leaving(e)) {
         return;
     }
     hold->state = HOLD_PINGED__floor_holds;
@@ -48435,7 +48611,7 @@ void flow_configure(gb_engine *e, const gb_engine_settings *before)
 
 static bool is_active__flow(const gb_engine *e)
 {
-    return !e->settings.is_flow_disabled && e->rings.alive_count > 0 && !e->is_leaving;
+    return !e->settings.is_flow_disabled && e->rings.alive_count > 0 && !engine_is_leaving(e);
 }
 
 void flow_switch(gb_engine *e)
@@ -48858,7 +49034,7 @@ static GB_NOINLINE gb_time_us advance_gathering__gather(gb_engine *e)
 {
     gb_time_us until = e->gather.began_at + GATHER_TIME;
     const gb_peer__peer *crashed = peer_at(e, e->gather.crashed);
-    if (e->now < until && !e->is_leaving && crashed != NULL &&
+    if (e->now < until && !engine_is_leaving(e) && crashed != NULL &&
         crashed->accuser_count < e->gather.awaited) {
         if (e->gather.state == GATHER_BEGUN) {
             choose_role__gather(e, crashed);
@@ -49113,14 +49289,13 @@ void handover_progress(gb_engine *e, const gb_link__link *link, gb_peer__peer *p
         return;
     }
     if (is_due) {
-        peer->is_handover_fresh = e->handover_at != GB_NO_TIME;
+        peer->is_handover_fresh = engine_is_planned(e, JOB_HANDOVER);
     }
-    e->handover_at = earlier(e->handover_at, e->now + HANDOVER_PATIENCE);
+    engine_plan(e, JOB_HANDOVER, e->now + HANDOVER_PATIENCE);
 }
 
 void handover_work(gb_engine *e)
 {
-    e->handover_at = GB_NO_TIME;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
         if (peer == NULL || !handover_is_ending(e, peer)) {
@@ -49131,7 +49306,7 @@ void handover_work(gb_engine *e)
 
         if (!try_to_end__handover(e, peer_participant(e, peer), is_complete) &&
             (peer_is_live(peer) || peer->is_handover_fresh)) {
-            e->handover_at = e->now + HANDOVER_PATIENCE;
+            engine_plan(e, JOB_HANDOVER, e->now + HANDOVER_PATIENCE);
         }
         peer->is_handover_fresh = false;
     }
@@ -49791,7 +49966,7 @@ bool gb_offers_ask(gb_engine *e, gb_link__link *link, const gb_participant *p, s
                    const gb_selection *selection)
 {
 
-    if ((link->features & GB_FEATURE_OFFERS) == 0 || e->is_leaving) {
+    if ((link->features & GB_FEATURE_OFFERS) == 0 || engine_is_leaving(e)) {
         return false;
     }
     gb_record *first = gb_map_select_first(p, GB_LANE_SYSTEM, selection);
@@ -50251,7 +50426,7 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane la
 {
     const gb_timeline *t = &e->timeline;
     const gb_link_continuity *c = &link->continuity;
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return false;
     }
     if ((c->compared_lanes & GB_LANE_BIT(lane)) != 0) {
@@ -50443,7 +50618,7 @@ void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_c
 
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
 {
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return;
     }
     gb_lane_entry entry;
@@ -50534,7 +50709,7 @@ void pull_link_lost(gb_engine *e, gb_link__link *link)
         return;
     }
     release_pulls__pull(e, link);
-    if (!e->is_stopped) {
+    if (!engine_is_stopped(e)) {
         gossip_want_elsewhere(e, link->id);
     }
 }
@@ -50583,7 +50758,6 @@ static gb_time_us stalled_at__pull(const gb_engine *e, const gb_link__link *link
 
 static GB_NOINLINE void end_stalled_pulls__pull(gb_engine *e)
 {
-    e->stall_at = GB_NO_TIME;
     ENGINE_EACH_LINK(e, link)
     {
         if (!link_is_member(link) || link->pull.pull_count == 0) {
@@ -50591,7 +50765,7 @@ static GB_NOINLINE void end_stalled_pulls__pull(gb_engine *e)
         }
         gb_time_us until = overload_extend(e, stalled_at__pull(e, link));
         if (e->now < until) {
-            e->stall_at = earlier(e->stall_at, until);
+            engine_plan(e, JOB_STALLED_PULLS, until);
             continue;
         }
 
@@ -50603,15 +50777,14 @@ static GB_NOINLINE void end_stalled_pulls__pull(gb_engine *e)
     }
 }
 
-gb_time_us pull_due(gb_engine *e)
+void pull_due(gb_engine *e)
 {
     if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
         gb_transfer_sweep(e);
     }
-    if (e->now >= e->stall_at) {
+    if (engine_take_due(e, JOB_STALLED_PULLS)) {
         end_stalled_pulls__pull(e);
     }
-    return e->stall_at;
 }
 #pragma pop_macro("ENGINE_STALL_PATIENCE")
 #pragma GCC diagnostic pop
@@ -50718,7 +50891,7 @@ static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_parti
         return;
     }
 
-    bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
+    bool is_flooded = is_newcomer || (engine_is_leaving(e) && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
     bool is_premature = is_newcomer && link_awaits_members(link);
     if (!is_known || is_premature || (know_is_lazy(link, p->slot) && !is_flooded) ||
@@ -50913,7 +51086,7 @@ void ring_tree_note_fault(gb_engine *e)
 {
     e->tree.faulty_until = e->now + ANNOUNCE_TIME;
     e->tree.is_calm = false;
-    engine_look_at_tree(e, e->now + ENGINE_MS);
+    engine_plan(e, JOB_TREE, e->now + ENGINE_MS);
 }
 
 void ring_tree_end_repairs(const gb_engine *e, gb_link__link *link)
@@ -50985,13 +51158,12 @@ static void ask_for_announcements__ring_tree(gb_engine *e, bool wants_all)
 
 void ring_tree_work(gb_engine *e)
 {
-    e->tree.look_at = GB_NO_TIME;
-    if (e->is_leaving || e->is_stopped) {
+    if (engine_is_ending(e)) {
         return;
     }
     gb_time_us settled_at = e->rings.changed_at + RING_SETTLE_TIME;
     if (e->now < settled_at) {
-        e->tree.look_at = settled_at;
+        engine_plan(e, JOB_TREE, settled_at);
         return;
     }
     if (!e->tree.is_settled) {
@@ -51007,10 +51179,10 @@ void ring_tree_work(gb_engine *e)
     gb_time_us calm_at = e->rings.changed_at + ANNOUNCE_TIME;
     e->tree.is_calm = e->tree.is_computed && !is_faulty && e->now >= calm_at;
     if (e->now < calm_at) {
-        e->tree.look_at = calm_at;
+        engine_plan(e, JOB_TREE, calm_at);
     }
     if (e->now < e->tree.faulty_until) {
-        e->tree.look_at = earlier(e->tree.look_at, e->tree.faulty_until);
+        engine_plan(e, JOB_TREE, e->tree.faulty_until);
     }
 }
 #pragma pop_macro("ANNOUNCE_TIME")
@@ -51299,7 +51471,7 @@ static gb_peer__peer *pick_live__scuttlebutt(gb_engine *e)
 
 void paper_round(gb_engine *e)
 {
-    if (!e->join.is_joined || e->is_leaving) {
+    if (!e->join.is_joined || engine_is_leaving(e)) {
         return;
     }
     uint32_t count = e->settings.exchanges_per_round;
@@ -51985,8 +52157,10 @@ void engine_purge(gb_engine *e)
     gb_floor_holds_review(e);
     gb_map_watch_purges(e->map, remember_purged__tombstones, e);
     gb_time_us next = gb_map_purge(e->map, e->now, PURGE_BATCH);
-    e->tombstones.purge_at =
-        next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME;
+    engine_unplan(e, JOB_PURGE);
+    if (next <= e->now) {
+        engine_plan(e, JOB_PURGE, e->now + ENGINE_MS);
+    }
 }
 #pragma pop_macro("PURGED_KEYS_MAX")
 #pragma pop_macro("PURGE_BATCH")
@@ -52292,7 +52466,7 @@ void push_link_lost(gb_engine *e, const gb_link__link *lost)
             e->scratch[e->scratch_capacity - quiet] = slot;
         }
     }
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return;
     }
 
@@ -52565,11 +52739,11 @@ static gb_time_us grafts_due__tree(gb_engine *e)
 gb_time_us push_due(gb_engine *e)
 {
     gb_time_us next = e->tree.graft_count == 0 ? GB_NO_TIME : grafts_due__tree(e);
-    if (e->now < e->i_have_at) {
-        return earlier(next, e->i_have_at);
+    if (!engine_is_due(e, JOB_I_HAVE)) {
+        return next;
     }
-    overload_note_timer(e, e->i_have_at);
-    e->i_have_at = GB_NO_TIME;
+    overload_note_timer(e, e->agenda[JOB_I_HAVE]);
+    engine_unplan(e, JOB_I_HAVE);
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
@@ -52579,10 +52753,10 @@ gb_time_us push_due(gb_engine *e)
         if (link->tree.i_have_at <= e->now) {
             send_told__tree(e, link);
         } else {
-            e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
+            engine_plan(e, JOB_I_HAVE, link->tree.i_have_at);
         }
     }
-    return earlier(next, e->i_have_at);
+    return next;
 }
 #pragma pop_macro("ENGINE_FLOWING_MS")
 #pragma pop_macro("ENGINE_GRAFT_LATE_MAX")
@@ -52683,9 +52857,7 @@ bool bulk_is_member(const gb_engine *e, const gb_hello *hello)
 void bulk_open(gb_engine *e, gb_link__link *link)
 {
     link->role = GB_ROLE_BULK;
-    link->state = LINK_OPEN;
-    link->opened_at = e->now;
-    gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+    gb_link_enter(e, link, LINK_OPEN);
     link_touch(link);
 }
 
@@ -52899,7 +53071,8 @@ static gb_time_us ping_due_at__continuity(const gb_engine *e)
 gb_time_us gb_continuity_confirm(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    if (e->is_leaving || t->state == TIMELINE_FORKED || t->generation != e->self->generation) {
+    if (engine_is_leaving(e) || t->state == TIMELINE_FORKED ||
+        t->generation != e->self->generation) {
         return GB_NO_TIME;
     }
     gb_time_us mark_at = e->shared.is_used ? gb_reissue_mark(e) : GB_NO_TIME;
@@ -53135,7 +53308,7 @@ static gb_time_us advance_timeline__continuity(gb_engine *e)
         }
         break;
     case TIMELINE_FORKED:
-        return e->is_leaving ? GB_NO_TIME : advance_fork__continuity(e);
+        return engine_is_leaving(e) ? GB_NO_TIME : advance_fork__continuity(e);
     case TIMELINE_REISSUING:
         if (gb_reissue_unconfirmed(e) != GB_OK) {
             return e->now + ENGINE_RETRY;
@@ -53153,7 +53326,7 @@ static gb_time_us advance_timeline__continuity(gb_engine *e)
 
 static GB_NOINLINE gb_time_us advance_all__continuity(gb_engine *e)
 {
-    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks__continuity(e);
+    gb_time_us due_at = engine_is_leaving(e) ? GB_NO_TIME : advance_checks__continuity(e);
     gb_timeline_sum_up(e);
     due_at = earlier(due_at, advance_timeline__continuity(e));
     GB_LIST_EACH(node, &e->table.links)
@@ -53594,7 +53767,7 @@ static void receive_offer__dispatch(gb_engine *e, gb_link__link *link, const gb_
 static void answer_ping__dispatch(gb_engine *e, gb_link__link *link, uint32_t request_id)
 {
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PONG, request_id));
-    if (e->is_leaving && link_is_member(link)) {
+    if (engine_is_leaving(e) && link_is_member(link)) {
         leave_pinged(e, link);
     }
 }
@@ -53861,7 +54034,7 @@ void receive_bytes(gb_engine *e, gb_link__link *link, gb_slice bytes)
         }
         e->stats.frames_received += link->role == GB_ROLE_CLIENT ? 0 : 1;
         receive_frame__dispatch(e, link, &frame);
-        if (e->is_stopped) {
+        if (engine_is_stopped(e)) {
             return;
         }
     }
@@ -53873,6 +54046,7 @@ void receive_bytes(gb_engine *e, gb_link__link *link, gb_slice bytes)
 #pragma push_macro("GENERATION_LEAP_TEXT")
 #undef GENERATION_LEAP_TEXT
 #line 1 "csrc/engine/session/handshake.c"
+
 
 
 
@@ -54011,10 +54185,7 @@ static void accept_client__handshake(gb_engine *e, gb_link__link *link, const gb
         return;
     }
     if (send_welcome__handshake(e, link, hello)) {
-        link->state = LINK_OPEN;
-        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
-        link->is_counted = true;
-        e->table.client_count++;
+        gb_link_enter(e, link, LINK_OPEN);
         gb_list_remove(&link->node);
         gb_list_push_back(&e->table.clients, &link->node);
     }
@@ -54108,7 +54279,7 @@ static void meet_namesake__handshake(gb_engine *e, gb_link__link *link, const gb
         event.text = gb_slice_from_str("a node with this name is already in the cluster");
     }
     effect_notify(e, &event);
-    e->is_stopping = true;
+    gb_phase_advance(e, PHASE_STOPPING);
 }
 
 
@@ -54124,7 +54295,7 @@ static bool hold__handshake(gb_engine *e, gb_link__link *link, const gb_frame *f
         return false;
     }
     link->handshake.held_size = (uint32_t)frame->payload.len;
-    link->state = LINK_HELD;
+    gb_link_enter(e, link, LINK_HELD);
     return true;
 }
 
@@ -54146,9 +54317,7 @@ static void welcome_held__handshake(gb_engine *e, gb_link__link *link)
     }
     identity_merge(e, link, &identity);
     if (send_welcome__handshake(e, link, link->handshake.held)) {
-        link->state = LINK_WELCOMED;
-        link->opened_at = e->now;
-        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+        gb_link_enter(e, link, LINK_WELCOMED);
     }
 }
 
@@ -54365,7 +54534,7 @@ void handshake_hello(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         reject__handshake(e, link, GB_EREJECTED_NETWORK, 0, mismatch);
         return;
     }
-    if (e->is_leaving && !is_known_member__handshake(e, &hello)) {
+    if (engine_is_leaving(e) && !is_known_member__handshake(e, &hello)) {
         reject__handshake(e, link, GB_EREJECTED_FULL, 0, "this node is leaving");
         return;
     }
@@ -54397,11 +54566,12 @@ void handshake_bye(gb_engine *e, gb_link__link *link, const gb_notice *notice)
 {
 
 
-    if (notice->code == GB_EREJECTED_NAME_IN_USE && !link->is_dialled && !e->is_leaving &&
+    if (notice->code == GB_EREJECTED_NAME_IN_USE && !link->is_dialled && !engine_is_leaving(e) &&
         link->peer != NULL && link->peer->dialling == NULL) {
         (void)ring_dial(e, link->peer, DIAL_FOR_VISIT);
     }
-    if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 && !e->is_leaving) {
+    if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 &&
+        !engine_is_leaving(e)) {
         take_later_generation__handshake(e, link, notice->generation);
     }
 }
@@ -54555,7 +54725,7 @@ static void refused_for_good__handshake(gb_engine *e, const gb_link__link *link,
     event.host = gb_slice_from_str(link->dial.dial_host);
     event.port = link->dial.dial_port;
     effect_notify(e, &event);
-    e->is_stopping = true;
+    gb_phase_advance(e, PHASE_STOPPING);
 }
 
 void handshake_reject(gb_engine *e, gb_link__link *link, const gb_frame *frame)
@@ -54571,7 +54741,7 @@ void handshake_reject(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         link->doom_cause = GB_CLOSE_PROTOCOL;
         return;
     }
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return;
     }
     gb_identity_rejected(e, link, &notice);
@@ -55237,7 +55407,8 @@ static bool has_changed_config__last_holder(const gb_engine *e)
 void gb_last_holder_dial_seeds(gb_engine *e)
 {
     e->drain.seeds_dialled_at = GB_NO_TIME;
-    if (e->is_stopped || !e->join.is_joining || !(e->shared.is_used || has_changed_config__last_holder(e))) {
+    if (engine_is_stopped(e) || !e->join.is_joining ||
+        !(e->shared.is_used || has_changed_config__last_holder(e))) {
         return;
     }
     for (uint32_t i = 0; i < e->join.seed_count && e->table.dial_count < GB_SEED_DIALS_MAX; i++) {
@@ -55578,7 +55749,7 @@ static void report_to_clients__leave(gb_engine *e, const gb_event *left, bool lo
 
 gb_time_us leave_check(gb_engine *e)
 {
-    if (e->is_stopped) {
+    if (engine_is_stopped(e)) {
         return GB_NO_TIME;
     }
     uint32_t acknowledged = count_acknowledged__leave(e);
@@ -55663,8 +55834,8 @@ gb_time_us leave_check(gb_engine *e)
 static void end_at_stop__lifecycle(gb_engine *e, gb_link__link *link)
 {
     if (link->state == LINK_OPEN) {
-        link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
-                 e->is_leaving ? "left" : "stopped");
+        link_bye(e, link, GB_CLOSE_BY_US, engine_is_leaving(e) ? GB_OK : GB_ECLOSED,
+                 engine_is_leaving(e) ? "left" : "stopped");
     } else {
         link_close(e, link, GB_CLOSE_BY_US);
     }
@@ -55672,7 +55843,7 @@ static void end_at_stop__lifecycle(gb_engine *e, gb_link__link *link)
 
 void engine_stop(gb_engine *e)
 {
-    e->is_stopped = true;
+    gb_phase_advance(e, PHASE_STOPPED);
     e->join.is_joining = false;
     if (e->calls.state != NULL) {
         messaging_stop(e);
@@ -55756,7 +55927,7 @@ static void link_detach_peer__lifecycle(gb_engine *e, gb_link__link *link, uint8
     }
     if (sibling != NULL) {
 
-        gb_link__link *third = e->is_stopped ? NULL : link_sibling__lifecycle(e, sibling);
+        gb_link__link *third = engine_is_stopped(e) ? NULL : link_sibling__lifecycle(e, sibling);
         if (third != NULL) {
             resolve_duplicate__lifecycle(e, third->id > sibling->id ? third : sibling,
                               third->id > sibling->id ? sibling : third);
@@ -55766,7 +55937,7 @@ static void link_detach_peer__lifecycle(gb_engine *e, gb_link__link *link, uint8
     peer_was_heard(e, peer, link->heard_at);
     bool is_cut = cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED;
     peer->is_link_lost = is_cut && peer->is_wanted;
-    if (e->has_detector && !e->is_stopped) {
+    if (e->has_detector && !engine_is_stopped(e)) {
         gb_event event = event_make(e, GB_EVENT_LINK_CLOSED);
         event.name = peer_name(e, peer);
         event.generation = peer->generation;
@@ -55782,7 +55953,7 @@ static void link_detach_peer__lifecycle(gb_engine *e, gb_link__link *link, uint8
     } else {
         ring_dial_failed(e, peer);
     }
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 
 void link_close(gb_engine *e, gb_link__link *link, uint8_t cause)
@@ -55794,8 +55965,7 @@ void link_close(gb_engine *e, gb_link__link *link, uint8_t cause)
         cause = GB_CLOSE_RELAY;
     }
     gb_link_state state = link->state;
-    link_leave_state(e, link);
-    link->state = LINK_CLOSING;
+    gb_link_enter(e, link, LINK_CLOSING);
     link->is_doomed = false;
     link_touch(link);
     (void)link_tell_close(e, link);
@@ -55823,6 +55993,7 @@ void link_close(gb_engine *e, gb_link__link *link, uint8_t cause)
             expected->dialling == link) {
             expected->dialling = NULL;
             ring_dial_failed(e, expected);
+            engine_plan(e, JOB_DIALS, e->now);
             peer_was_not_found(e, expected, cause);
         }
     }
@@ -55910,9 +56081,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     gb_retention_note_contact(e);
     gb_catalog_mark(e, peer->slot, false);
     gb_link__link *old = peer->link;
-    link->state = LINK_OPEN;
-    gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
-    link->opened_at = e->now;
+    gb_link_enter(e, link, LINK_OPEN);
     link->established_at = e->now;
     link->heard_at = e->now;
     link->peer = peer;
@@ -55943,7 +56112,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
         know_set_lazy(e, link, e->self->slot, false);
     }
     if (peer->is_wanted) {
-        engine_look_at_tree(e, e->now + ENGINE_MS);
+        engine_plan(e, JOB_TREE, e->now + ENGINE_MS);
     }
     engine_look_at_nat(e);
     if (link_is_carrier(link)) {
@@ -56007,7 +56176,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     probe_helper_linked(e, link);
     engine_look_at_calls(e);
     e->join.is_established = e->join.is_established || e->join.is_joining || e->join.is_joined;
-    e->rings.dial_check_at = e->now;
+    engine_plan(e, JOB_DIALS, e->now);
 }
 #pragma pop_macro("ENGINE_STABLE_AGE")
 #pragma GCC diagnostic pop
@@ -56209,7 +56378,7 @@ static gb_peer__peer *search_visited__rounds(gb_engine *e)
 
 static void visit_random__rounds(gb_engine *e)
 {
-    if (e->is_leaving || !e->join.is_joined) {
+    if (engine_is_leaving(e) || !e->join.is_joined) {
         return;
     }
     gb_peer__peer *drawn = draw_unaccused__rounds(e);
@@ -56331,11 +56500,8 @@ static void trim_links__rounds(gb_engine *e)
 
 void gossip_round(gb_engine *e)
 {
-    if (e->now < e->rounds.round_at) {
-        return;
-    }
-    e->rounds.round_at =
-        engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
+    engine_plan(e, JOB_ROUND,
+                engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us));
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->stats.rounds++;
     if (e->own.verdicts_at != 0 || e->own.has_spare_verdicts) {
@@ -56355,8 +56521,9 @@ void gossip_round(gb_engine *e)
 
 static GB_NOINLINE void run_visit_timer__rounds(gb_engine *e)
 {
-    e->rounds.random_at =
-        e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
+    engine_plan(e, JOB_VISIT,
+                e->now + ENGINE_RANDOM_INTERVAL / 2 +
+                    gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL));
     if (!engine_is_paper(e) || e->rings.alive_count == 0) {
         take_visit_turn__rounds(e);
     }
@@ -56364,7 +56531,6 @@ static GB_NOINLINE void run_visit_timer__rounds(gb_engine *e)
 
 static GB_NOINLINE void run_link_timers__rounds(gb_engine *e)
 {
-    e->links_look_at = GB_NO_TIME;
 
 
     for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
@@ -56375,7 +56541,7 @@ static GB_NOINLINE void run_link_timers__rounds(gb_engine *e)
         if (e->now >= link->due_at) {
             link->due_at = link_due__rounds(e, link);
         }
-        e->links_look_at = earlier(e->links_look_at, link->due_at);
+        engine_plan(e, JOB_LINK_TIMERS, link->due_at);
     }
 }
 
@@ -56395,18 +56561,17 @@ static GB_NOINLINE void begin_exchanges__rounds(gb_engine *e)
     }
 }
 
-gb_time_us gossip_due(gb_engine *e)
+void gossip_due(gb_engine *e)
 {
-    if (e->now >= e->rounds.random_at) {
+    if (engine_take_due(e, JOB_VISIT)) {
         run_visit_timer__rounds(e);
     }
-    if (e->now >= e->links_look_at) {
+    if (engine_take_due(e, JOB_LINK_TIMERS)) {
         run_link_timers__rounds(e);
     }
     if (e->wants_exchange) {
         begin_exchanges__rounds(e);
     }
-    return earlier(e->links_look_at, earlier(e->rounds.round_at, e->rounds.random_at));
 }
 #pragma pop_macro("ENGINE_CALM_VISIT_TURNS")
 #pragma pop_macro("ENGINE_LOTS_MAX")
@@ -56533,7 +56698,7 @@ static void report__stalls(gb_engine *e, const gb_peer__peer *peer, gb_stall_str
 
 void stalls_link_closed(gb_engine *e, const gb_link__link *link, const gb_link__link *sibling, uint8_t cause)
 {
-    if (e->is_stopped || link->nat.route == LINK_RELAYED) {
+    if (engine_is_stopped(e) || link->nat.route == LINK_RELAYED) {
         return;
     }
     gb_stall_streak *streak = streak_find__stalls(e, link->peer);
@@ -57181,7 +57346,7 @@ gb_err gb_engine_set_config(gb_engine *e, gb_time_us now, gb_slice key, gb_slice
 {
     engine_at(e, now);
     gb_cluster_config *c = e->config;
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return GB_ECLOSED;
     }
     if (c == NULL || gb_cluster_key_refusal(key, text) != NULL ||
@@ -57232,7 +57397,7 @@ static gb_time_us keep_published__config(gb_engine *e, bool has_lanes)
         rescan__config(e);
     }
     c->is_dirty = false;
-    if (!e->join.is_joined || e->is_leaving) {
+    if (!e->join.is_joined || engine_is_leaving(e)) {
         return GB_NO_TIME;
     }
 
@@ -60928,7 +61093,7 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
 
     bool is_former = gb_values_is_own(e, write->id) ||
                      (e->sync.is_synced && gb_slice_equal(write->writer, engine_name(e)));
-    if (!is_former || e->is_leaving) {
+    if (!is_former || engine_is_leaving(e)) {
         return false;
     }
     const gb_record *own =
@@ -62605,7 +62770,7 @@ bool gb_values_is_pulling(const gb_engine *e)
 static bool must_defer_review__values(const gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    if (!t->has_unconfirmed_ids || e->is_leaving) {
+    if (!t->has_unconfirmed_ids || engine_is_leaving(e)) {
         return false;
     }
 
@@ -62643,7 +62808,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         return e->now + ENGINE_RETRY;
     }
     gb_shared_values *v = gb_values_of(e);
-    if (e->is_leaving) {
+    if (engine_is_leaving(e)) {
         return GB_NO_TIME;
     }
     gb_departed_announce(e);
@@ -63254,7 +63419,7 @@ static gb_err write_shared__values_write(gb_engine *e, gb_time_us now, gb_slice 
     if (!e->shared.is_kept) {
         return gb_err_info_set(info, GB_EINVAL, 0, "the engine keeps no shared values");
     }
-    if (e->is_stopped || e->is_leaving) {
+    if (engine_is_ending(e)) {
         return gb_err_info_set(info, GB_ECLOSED, 0, "the node has stopped");
     }
     gb_err err = check_write__values_write(group, key, type, value, info);
@@ -63569,14 +63734,13 @@ static void prepare__punch(gb_engine *e, gb_link__link *carrier, const gb_peer__
 
     bool is_dialler = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
     gb_link__link *link;
-    if (!carrier->is_dialled || has_link || e->is_leaving || is_punching__punch(e, peer) ||
+    if (!carrier->is_dialled || has_link || engine_is_leaving(e) || is_punching__punch(e, peer) ||
         e->table.dial_count >= GB_DIALS_MAX ||
         link_open(e, GB_ROLE_MEMBER, is_dialler ? PURPOSE_RING : PURPOSE_ACCEPTED, &link) !=
             GB_OK) {
         return;
     }
-    link->state = LINK_DIALLING;
-    e->table.dial_count++;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.dial_host = gb_alloc_copy(e->allocator, message->host.base, message->host.len);
     if (link->dial.dial_host == NULL) {
         link_free(e, link);
@@ -63592,7 +63756,7 @@ static void prepare__punch(gb_engine *e, gb_link__link *carrier, const gb_peer__
     link->nat.carrier = carrier->id;
     link->nat.punch_at =
         e->now + ENGINE_PUNCH_DELAY - earlier(carrier->nat.round_trip_us / 2, ENGINE_PUNCH_DELAY);
-    e->nat.due_at = earlier(e->nat.due_at, link->nat.punch_at);
+    engine_plan(e, JOB_NAT, link->nat.punch_at);
 }
 
 void punch_frame(gb_engine *e, gb_link__link *link, const gb_frame *frame)
@@ -63807,7 +63971,7 @@ gb_time_us gb_dial_back_due(gb_engine *e, gb_link__link *link)
         return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
     }
     link->dial.owes_dial_back = false;
-    if (is_unproved__reachability(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
+    if (is_unproved__reachability(peer) && peer->status != GB_STATUS_LEFT && !engine_is_leaving(e)) {
         probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
     }
     return GB_NO_TIME;
@@ -63869,7 +64033,7 @@ void reachability_linked(gb_engine *e, gb_link__link *link, const gb_hello *hell
         }
     } else if (!link->peer->is_diallable) {
         link->nat.dial_back_at = e->now + FIRST_CHECK;
-        e->nat.due_at = earlier(e->nat.due_at, link->nat.dial_back_at);
+        engine_plan(e, JOB_NAT, link->nat.dial_back_at);
     }
 }
 
@@ -63895,7 +64059,7 @@ void reachability_dial_back(gb_engine *e, gb_link__link *link, const gb_frame *f
     } else if (!message.has_failed && link->nat.is_home) {
         e->nat.homeless_until = e->now;
     }
-    e->nat.due_at = e->now;
+    engine_plan(e, JOB_NAT, e->now);
 }
 
 
@@ -64242,7 +64406,7 @@ static void update_attempts__traversal(gb_engine *e)
         }
         attempt__traversal *a = gb_alloc_zeroed(e->allocator, sizeof *a);
         if (a == NULL) {
-            e->nat.due_at = earlier(e->nat.due_at, e->now + ENGINE_S);
+            engine_plan(e, JOB_NAT, e->now + ENGINE_S);
             return;
         }
         a->slot = slot;
@@ -64255,13 +64419,10 @@ static void update_attempts__traversal(gb_engine *e)
 
 void traversal_work(gb_engine *e)
 {
-    e->nat.due_at = GB_NO_TIME;
-    if (e->is_leaving || (e->features & GB_FEATURE_TRAVERSAL) == 0) {
+    if (engine_is_leaving(e) || (e->features & GB_FEATURE_TRAVERSAL) == 0) {
         return;
     }
     gb_time_us next = earlier(reachability_due(e), punch_due(e));
-
-    e->nat.due_at = GB_NO_TIME;
     update_attempts__traversal(e);
     GB_LIST_EACH(node, &e->nat.attempts)
     {
@@ -64271,7 +64432,7 @@ void traversal_work(gb_engine *e)
         }
         next = earlier(next, a->at);
     }
-    e->nat.due_at = earlier(e->nat.due_at, next);
+    engine_plan(e, JOB_NAT, next);
 }
 #pragma pop_macro("ATTEMPTS_MAX")
 #pragma pop_macro("HANDSHAKE_TIME")
@@ -64482,7 +64643,7 @@ void tunnel_feed(gb_engine *e)
 
 static bool has_room__tunnel(const gb_engine *e, const gb_link__link *carrier)
 {
-    return e->nat.may_relay && !e->is_leaving && link_is_carrier(carrier) &&
+    return e->nat.may_relay && !engine_is_leaving(e) && link_is_carrier(carrier) &&
            e->nat.tunnel_count < TUNNELS_MAX && carrier->nat.tunnel_count < TUNNELS_PER_LINK_MAX;
 }
 
@@ -64516,7 +64677,7 @@ static void tunnel_free__tunnel(gb_engine *e, tunnel__tunnel *t)
         gb_link__link *carrier = link_find(e, t->hops[i].carrier);
         if (carrier != NULL) {
             carrier->nat.tunnel_count--;
-            e->rings.dial_check_at = e->now;
+            engine_plan(e, JOB_DIALS, e->now);
         }
         if (t->hops[i].carrier != 0) {
             gb_out_deinit(&t->hops[i].waiting);
@@ -64573,8 +64734,7 @@ void tunnel_dial(gb_engine *e, gb_link__link *carrier, const gb_peer__peer *targ
         return;
     }
     link->is_dialled = true;
-    link->state = LINK_DIALLING;
-    e->table.dial_count++;
+    gb_link_enter(e, link, LINK_DIALLING);
     link->dial.expected_slot = target->slot;
     link->dial.expected_generation = target->generation;
     const gb_tunnel_message open = {
