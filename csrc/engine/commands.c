@@ -25,6 +25,7 @@
 #include "engine/replication/gather.h"
 #include "engine/replication/trace.h"
 #include "engine/session/directory_guard.h"
+#include "engine/session/heartbeat.h"
 #include "engine/session/last_holder.h"
 #include "engine/session/pace.h"
 #include "engine/shared/config.h"
@@ -212,10 +213,7 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
         if (e->settings.link_timeout_us < before.link_timeout_us) {
             link->heard_at = e->now; /* its silence was none until now */
         }
-        if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
-            link->heartbeat.heartbeat_at =
-                earlier(link->heartbeat.heartbeat_at, e->now + e->settings.heartbeat_interval_us);
-        }
+        gb_heartbeats_on_settings(e, link);
     }
     e->rings.is_ring_dirty = true;
 }

@@ -18,6 +18,7 @@
 #include "engine/overlay/rings.h"
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/flow.h"
+#include "engine/session/heartbeat.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
@@ -218,6 +219,7 @@ static void check_link(const gb_engine *e, const gb_link *link)
     GB_ASSERT(queued == bits);
     GB_ASSERT(pages == link->versions.pages_used);
     check_indexes(e, link);
+    gb_heartbeats_check(e, link);
 }
 
 static void check_link_lists(const gb_engine *e)

@@ -118,7 +118,6 @@
 #define gossip_digest gb_internal_gossip_digest
 #define gossip_due gb_internal_gossip_due
 #define gossip_ended gb_internal_gossip_ended
-#define gossip_heartbeat gb_internal_gossip_heartbeat
 #define gossip_list_all gb_internal_gossip_list_all
 #define gossip_round gb_internal_gossip_round
 #define gossip_send gb_internal_gossip_send
@@ -361,13 +360,11 @@
 #define self_set gb_internal_self_set
 #define self_set_fact gb_internal_self_set_fact
 #define self_settle gb_internal_self_settle
-#define send_heartbeat gb_internal_send_heartbeat
 #define sending_advance gb_internal_sending_advance
 #define sending_broken gb_internal_sending_broken
 #define sending_cancel gb_internal_sending_cancel
 #define sending_link_lost gb_internal_sending_link_lost
 #define sending_timed_out gb_internal_sending_timed_out
-#define skip_heartbeat gb_internal_skip_heartbeat
 #define stalls_link_closed gb_internal_stalls_link_closed
 #define stalls_link_opened gb_internal_stalls_link_opened
 #define sync_check gb_internal_sync_check

@@ -7,6 +7,7 @@
 
 #include "engine/core/base.h"
 #include "engine/core/context.h"
+#include "engine/core/heartbeat_state.h"
 #include "engine/core/offer_list.h"
 #include "platform/buf.h"
 #include "platform/list.h"
@@ -210,23 +211,7 @@ typedef struct gb_link {
         bool asked_for_all; /* this node has asked the same of the peer */
     } tree;
 
-    /* session/heartbeat.c */
-    struct {
-        gb_time_us heartbeat_at; /* when we send the next, unless the peer does */
-        gb_time_us heartbeat_sent;
-        gb_time_us asked_at;     /* when the peer sent its last; 0: never */
-        uint32_t asked_in_time;  /* so many in a row, while we ask too */
-        uint32_t heartbeat_no;   /* request id of the one that is out; 0: none */
-        uint64_t heartbeat_hash; /* what it said */
-        uint64_t peer_hash;
-        uint32_t mismatch_count;
-        uint8_t skips;          /* heartbeats that are still to be skipped */
-        uint8_t offered;        /* skips that the heartbeat `heartbeat_no` offered */
-        uint8_t turn;           /* counts intervals; see session/pace.c */
-        gb_time_us skip_at;     /* when the next of `skips` is due */
-        gb_time_us skipped_at;  /* when the last one was skipped; 0: never */
-        gb_time_us expected_at; /* when the next real heartbeat is due, whichever end sends it */
-    } heartbeat;
+    gb_link_heartbeat heartbeat; /* session/heartbeat.c */
 
     /* replication/exchange.c, digest_out.c */
     struct {

@@ -65,7 +65,6 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **
     link->dial.expected_slot = UINT64_MAX;
     link->opened_at = e->now;
     link->heard_at = e->now;
-    link->heartbeat.heartbeat_at = GB_NO_TIME;
     link->unwanted_since = GB_NO_TIME;
     link->sending.backed_up_since = GB_NO_TIME;
     link->sending.window = ENGINE_WINDOW_MIN;

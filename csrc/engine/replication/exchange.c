@@ -342,7 +342,6 @@ void gossip_digest(gb_engine *e, gb_link *link, const gb_frame *frame)
         e->stats.frames_ignored++; /* the answer to an exchange that was given up */
         return;
     }
-    link->heartbeat.peer_hash = digest.map_hash;
     bucket_set theirs;
     read_buckets(&digest, &theirs);
     /* Deltas of a direct exchange come by themselves. */
@@ -371,7 +370,7 @@ void gossip_digest(gb_engine *e, gb_link *link, const gb_frame *frame)
         pull_send(e, link, pulls, pull_count);
     }
     gb_free(e->allocator, pulls);
-    if (link->heartbeat.peer_hash == gb_map_hash(e->map)) {
+    if (digest.map_hash == gb_map_hash(e->map)) {
         know_agreed(e, link);
     }
 }

@@ -222,7 +222,7 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     case GB_FRAME_HEARTBEAT:
     case GB_FRAME_HEARTBEAT_ACK:
-        gossip_heartbeat(e, link, frame);
+        gb_heartbeats_receive(e, link, frame);
         return;
     case GB_FRAME_DELTAS:
         receive_deltas(e, link, frame);

@@ -26,15 +26,13 @@
 #include "engine/replication/scuttlebutt.h"
 #include "engine/replication/tree.h"
 #include "engine/session/continuity.h"
-#include "engine/session/pace.h"
+#include "engine/session/heartbeat.h"
 #include "engine/session/stalls.h"
 #include "engine/traversal/reachability.h"
 #include "engine/traversal/tunnel.h"
 #include "platform/limits.h"
-#include "platform/hash.h"
 #include "platform/list.h"
 #include "platform/planted.h"
-#include "platform/rng.h"
 #include "state/map.h"
 
 /* A link that lived shorter than this is no reason to dial again at once. */
@@ -299,7 +297,6 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->instance = hello->instance;
     link->features = hello->features & e->features;
     gb_timeline_on_link_opened(e, link);
-    link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
     /* A node that is starting too does not end the wait, because it may be just as empty. */
@@ -354,27 +351,12 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     } else {
         resolve_duplicate(e, link, old);
     }
-    /* One heartbeat exchange per link: the lesser name asks. Those of a node's links are spread
-     * over the interval, so that of its monitors one misses it soon, whenever it falls silent.
-     * A link in place of another keeps its turn: the peer's detector counts the time between. */
-    uint64_t interval = e->settings.heartbeat_interval_us;
-    link->heartbeat.turn =
-        (uint8_t)(gb_hash_mix(e->self->name_hash + link->id) % ENGINE_PACE_TURNS);
-    if (gb_slice_compare(engine_name(e), peer_name(e, peer)) > 0) {
-        link->heartbeat.heartbeat_at = e->now + 2 * interval; /* unless it asks */
-    } else if (old != NULL) {
-        link->heartbeat.heartbeat_at =
-            old->heartbeat.skips > 0 ? old->heartbeat.skip_at : old->heartbeat.heartbeat_at;
-    } else {
-        link->heartbeat.heartbeat_at =
-            engine_after(e, gb_rng_below(&e->rng, interval + 1), interval);
-    }
-    gossip_look_at(link,
-                   earlier(link->heartbeat.heartbeat_at, e->now + e->settings.link_timeout_us));
+    gb_heartbeats_start(e, link, old);
+    gossip_look_at(link, e->now + e->settings.link_timeout_us);
     gossip_look_at(link, link->purpose == PURPOSE_VISIT ? e->now + ENGINE_S / 2 : GB_NO_TIME);
     if (peer->is_visit_due && link->purpose == PURPOSE_VISIT) {
         paper_begin(e, link);
-    } else if (link->heartbeat.peer_hash == gb_map_hash(e->map) ||
+    } else if (hello->map_hash == gb_map_hash(e->map) ||
                GB_PLANTED(GB_PLANTED_KNOWN_ON_CLOSED_LINK)) {
         know_agreed(e, link);
         link->exchange.was_exchanged = true;

@@ -196,19 +196,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         }
         next = e->now + 500 * ENGINE_MS < next ? e->now + 500 * ENGINE_MS : next;
     }
-    if (link->heartbeat.skips > 0 && e->now >= link->heartbeat.skip_at) {
-        skip_heartbeat(e, link);
-    }
-    if (link->heartbeat.skips > 0) {
-        next = earlier(next, link->heartbeat.skip_at);
-    }
-    if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
-        if (e->now >= link->heartbeat.heartbeat_at) {
-            send_heartbeat(e, link);
-        }
-        next = link->heartbeat.heartbeat_at < next ? link->heartbeat.heartbeat_at : next;
-    }
-    return next;
+    return earlier(next, gb_heartbeats_due(e, link));
 }
 
 static void trim_links(gb_engine *e)
