@@ -225,13 +225,13 @@ typedef struct gb_link {
         uint32_t exchange_pulls;
     } exchange;
 
-    /* core/transfer.c, replication/pull.c */
+    /* core/transfer.c; replication/pull.c derives the state of the link's pulls from it */
     struct {
-        bool had_goal;         /* a transfer has waited for a version of its peer */
-        uint32_t pull_count;   /* outstanding pulls asked here */
-        uint32_t held_ping;    /* a leaver's PING that is answered when they end; 0: none */
-        gb_time_us pull_at;    /* last progress of them */
-        gb_time_us stalled_at; /* when they were last given up; 0: never */
+        bool had_goal;          /* a transfer has waited for a version of its peer */
+        uint32_t pull_count;    /* the lanes whose only source is this link */
+        uint32_t held_ping;     /* a leaver's PING that is answered when they end; 0: none */
+        gb_time_us progress_at; /* when one of them was last requested, or advanced */
+        gb_time_us stalled_at;  /* when they were last given up; 0: never */
         /* replication/slow_source.c */
         gb_time_us measured_since;
         uint64_t measured_bytes;

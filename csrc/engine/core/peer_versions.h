@@ -91,6 +91,27 @@ static inline uint64_t know_stated(const gb_know *know, gb_lane lane)
 {
     return know->is_wide ? know->as.wide->version[lane] : know->as.version[lane];
 }
+/* Whether the queued lane is sent to its end, even into another zone. */
+static inline bool know_is_unpaused(const gb_know *know, gb_lane lane)
+{
+    return (know->unpaused & GB_LANE_BIT(lane)) != 0;
+}
+static inline void know_unpause(gb_know *know, gb_lane lane)
+{
+    know->unpaused |= GB_LANE_BIT(lane);
+}
+/* The lane's next chunk does not continue a reset. */
+static inline void know_end_reset(gb_know *know, gb_lane lane)
+{
+    know->resetting &= (uint8_t)~GB_LANE_BIT(lane);
+}
+/* Forgets the peer's version, so that the send queue drops the lane when its turn comes. */
+static inline void know_stop_sending(gb_know *know, gb_lane lane)
+{
+    know->known &= (uint8_t)~GB_LANE_BIT(lane);
+    know->unpaused &= (uint8_t)~GB_LANE_BIT(lane);
+    know_end_reset(know, lane);
+}
 /* State the version of a lane. false (and the link is doomed): no memory. */
 bool know_state(gb_engine *e, gb_link *link, gb_know *know, gb_lane lane, uint64_t version);
 /* Room for what a PULL or a gap says. NULL (and the link is doomed): no memory. */

@@ -259,7 +259,7 @@ static bool take_source(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane
         link->pull.measured_bytes = 0;
     }
     link->pull.pull_count++;
-    link->pull.pull_at = e->now;
+    link->pull.progress_at = e->now;
     e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
     return true;
 }
@@ -297,6 +297,12 @@ uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer *peer, gb_lane lane)
     enter(transfer, is_goal_open(e, peer, lane) ? TRANSFER_AWAITING : TRANSFER_IDLE);
     free_if_unused(e, peer);
     return next_source;
+}
+
+void gb_transfer_on_stall(const gb_engine *e, gb_link *link)
+{
+    GB_ASSERT(link->pull.pull_count == 0);
+    link->pull.stalled_at = e->now;
 }
 
 void gb_transfer_on_goal(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane, uint64_t version)

@@ -9,6 +9,7 @@
 #include <goferbroke/engine.h>
 
 #include "engine/core/base.h"
+#include "engine/core/link.h"
 #include "engine/core/peer.h"
 
 typedef enum gb_transfer_state {
@@ -65,6 +66,11 @@ bool gb_lane_is_partial(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 bool gb_lane_is_in_transfer(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* Whether a lane is pulled or awaited over the link. */
 bool gb_link_has_transfer(const gb_engine *e, const gb_link *link);
+/* Whether the link's peer has let its pulls stall, and has been silent since. */
+static inline bool gb_link_is_stalled(const gb_link *link)
+{
+    return link->heard_at < link->pull.stalled_at;
+}
 const gb_arrivals *gb_transfer_arrivals(const gb_peer *peer, gb_lane lane);
 bool gb_chunk_is_recent(const gb_engine *e, const gb_chunk *chunk);
 /* The link that is delivering the lane in bulk, or NULL. */
@@ -81,6 +87,14 @@ bool gb_transfer_on_reset(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane la
 /* The pull or reset is complete, or was given up. Returns the id of a link that has offered more
  * meanwhile, or 0. */
 uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer *peer, gb_lane lane);
+/* A lane has advanced by a frame from `link`, which is its source. Duplicates and frames with a gap
+ * are no progress, so they cannot hide a stall. */
+static inline void gb_transfer_on_progress(const gb_engine *e, gb_link *link)
+{
+    link->pull.progress_at = e->now;
+}
+/* The link's pulls have stalled, and all of them have been ended. */
+void gb_transfer_on_stall(const gb_engine *e, gb_link *link);
 /* The link's peer has `version`, and a transfer up to it is unfinished or deferred. */
 void gb_transfer_on_goal(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane,
                          uint64_t version);

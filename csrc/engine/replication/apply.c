@@ -228,7 +228,7 @@ static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_o
     switch (err) {
     case GB_OK:
         if (is_source(link, peer, lane)) {
-            link->pull.pull_at = e->now; /* by nothing less is the next source put off */
+            gb_transfer_on_progress(e, link);
         }
         /* Steady small updates are no progress of a transfer. */
         if (lane == GB_LANE_SYSTEM && e->timeline.checks != CHECKS_DONE &&

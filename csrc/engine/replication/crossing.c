@@ -40,7 +40,7 @@ static gb_link *source_in_zone(const gb_engine *e, const gb_participant *p, gb_l
         gb_link *link = link_of(node);
         uint64_t known;
         if (link_is_member(link) && know_version(link, p, lane, &known) && known > best_version &&
-            link->heard_at >= link->pull.stalled_at && !gb_zones_differ(e, link->peer)) {
+            !gb_link_is_stalled(link) && !gb_zones_differ(e, link->peer)) {
             best = link;
             best_version = known;
         }

@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pull.c: bulk transfer: the receiver pulls; one source per participant and lane, another only when
- * the first stalls or goes. */
+/* pull.c: requesting lanes from a peer, and serving such requests.
+ *
+ * A lane is pulled from one link at a time, so that it does not arrive twice. core/transfer.c keeps
+ * that state. A source that delivers nothing would therefore block the lane, and all pulls of its
+ * link are given up together once they have stalled:
+ *
+ * 1. PULL-CANCEL tells the source to stop.
+ * 2. The lanes may be pulled again. What has arrived is kept, and the next pull continues from it.
+ * 3. An exchange with another peer starts at once, and pulls the lanes if that peer has more. One
+ *    with the same peer follows in its turn, because it may be the only source. */
 #include "engine/replication/pull.h"
 
 #include "codec/transfers.h"
@@ -15,21 +23,24 @@
 #include "engine/replication/digest_out.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/send_queue.h"
+#include "platform/assert.h"
 #include "platform/hints.h"
 #include "state/map.h"
 
-/* Bytes that chatter may put off the judgement that a pull has stalled: so many times the stall. */
-#define ENGINE_STALL_PATIENCE 9u
+/* Without progress, pulls get at most this many further timeouts, whatever else the link does. */
+#define EXTRA_TIMEOUTS_MAX 9u
+
+/* ---- Requesting ------------------------------------------------------------------------------ */
 
 bool pull_wanted(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
 {
     if (engine_is_paper(e) && lane_is_data(lane) && (link->features & GB_FEATURE_LOAD) != 0) {
-        return false; /* rounds bring it */
+        return false; /* in classic Scuttlebutt mode, the rounds bring the lane */
     }
     return gb_transfer_may_pull(e, peer, lane);
 }
 
-/* What to state: the half-received reset where there is one, else what is served. */
+/* A pull continues an unfinished reset if there is one, and otherwise the current copy. */
 static gb_lane_entry make_pull(const gb_participant *p, gb_lane lane)
 {
     gb_lane_entry entry = {.index = p->slot, .lane = (uint8_t)lane};
@@ -88,53 +99,6 @@ bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer *peer, gb_lane l
            arrivals->resumed_after == gb_map_version(peer_participant(e, peer), lane);
 }
 
-void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor)
-{
-    gb_lane_entry entry;
-    while (gb_lane_list_next(frame_type, cursor, &entry)) {
-        gb_participant *p = know_participant(e, link, entry.index);
-        gb_know *know = p == NULL ? NULL : know_at(e, link, p->slot);
-        if (know == NULL) {
-            e->stats.frames_ignored++; /* forgotten meanwhile; the asker's stall timer sees to it */
-            continue;
-        }
-        uint8_t bit = GB_LANE_BIT(entry.lane);
-        know_write_down(e, link, p);
-        know->is_apart = true; /* its word counts more than what a hash implied */
-        if (!know_state(e, link, know, (gb_lane)entry.lane, entry.version)) {
-            return;
-        }
-        know->resetting &= (uint8_t)~bit;
-        if (frame_type == GB_FRAME_RESUME) {
-            know->unpaused |= bit;
-            know_set_lazy(e, link, p->slot, false);
-        }
-        (void)feed_enqueue(e, link, p, (gb_lane)entry.lane, true, entry.floor);
-    }
-}
-
-void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
-{
-    if (e->is_leaving) {
-        return; /* the leave would send the lane again, from its start */
-    }
-    gb_lane_entry entry;
-    while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
-        gb_participant *p = know_participant(e, link, entry.index);
-        gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
-        if (know != NULL && (know->unpaused & GB_LANE_BIT(entry.lane)) != 0) {
-            /* What is in flight may take the lead again, and then the peer has to resume. */
-            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane, 0);
-        }
-        if (know != NULL) {
-            /* Unknown from now on: its queued item finds no version to go on from. */
-            know->unpaused &= (uint8_t)~GB_LANE_BIT(entry.lane);
-            know->known &= (uint8_t)~GB_LANE_BIT(entry.lane);
-            know->resetting &= (uint8_t)~GB_LANE_BIT(entry.lane);
-        }
-    }
-}
-
 bool gb_pull_from_leaver(gb_engine *e, gb_link *link)
 {
     bool is_pulling = false;
@@ -162,18 +126,20 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link *link)
     return is_pulling;
 }
 
+/* ---- Ending ---------------------------------------------------------------------------------- */
+
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane)
 {
     uint64_t next_source = gb_transfer_on_pull_ended(e, peer, lane);
-    /* Pushes that came with a gap meanwhile were not kept: their sender believes we have them. */
+    /* Pushes that arrived with a gap meanwhile were discarded, and their sender does not know. */
     gb_link *link = next_source == 0 ? NULL : link_find(e, next_source);
     if (link != NULL && link_is_member(link)) {
         push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
     }
 }
 
-/* News that were asked for, not a lane that is received anew? */
-static bool is_asked_for_news(const gb_participant *p, gb_lane lane)
+/* Whether the pull only updates a copy, as opposed to fetching the whole lane. */
+static bool is_incremental(const gb_participant *p, gb_lane lane)
 {
     uint64_t version;
     uint64_t floor;
@@ -192,8 +158,8 @@ static void release_pulls(gb_engine *e, const gb_link *link)
                 continue;
             }
             (void)gb_transfer_on_pull_ended(e, peer, lane);
-            /* Others may have told of the same, and will not do so again. */
-            if (!link_is_member(link) && is_asked_for_news(peer_participant(e, peer), lane)) {
+            /* Other peers may have announced the same updates, and will not do so again. */
+            if (!link_is_member(link) && is_incremental(peer_participant(e, peer), lane)) {
                 push_graft_later(e, link, peer);
             }
         }
@@ -211,20 +177,67 @@ void pull_link_lost(gb_engine *e, gb_link *link)
     }
 }
 
+/* ---- Stalls ---------------------------------------------------------------------------------- */
+
+/* What the open pulls of a link are waiting for. It follows from the link's times and the node's
+ * other links, so it is not stored. */
+typedef enum pull_state {
+    PULL_NONE,        /* no lane is pulled over the link */
+    PULL_WAITING,     /* nothing has arrived since the latest request or progress */
+    PULL_QUEUED,      /* other bytes have; the answer may be behind them, or be one large value */
+    PULL_ONLY_SOURCE, /* this node is joining, and has no other peer to ask */
+} pull_state;
+
+static pull_state pull_state_of(const gb_engine *e, const gb_link *link)
+{
+    if (link->pull.pull_count == 0 || !link_is_member(link)) {
+        return PULL_NONE;
+    }
+    if (!e->join.is_joined && engine_is_cut_off(e, link)) {
+        return PULL_ONLY_SOURCE;
+    }
+    return link->heard_at > link->pull.progress_at ? PULL_QUEUED : PULL_WAITING;
+}
+
+/* When the link's pulls count as stalled, unless something changes. The timeout is the setting
+ * GossipRoundTimeout. */
+static gb_time_us stall_time(const gb_engine *e, const gb_link *link)
+{
+    uint64_t timeout = e->settings.pull_stall_us;
+    gb_time_us limit = link->pull.progress_at + EXTRA_TIMEOUTS_MAX * timeout;
+    switch (pull_state_of(e, link)) {
+    case PULL_NONE:
+        return GB_NO_TIME;
+    case PULL_WAITING:
+        return link->pull.progress_at + timeout;
+    case PULL_QUEUED:
+        return earlier(link->heard_at, limit) + timeout;
+    case PULL_ONLY_SOURCE:
+        /* Asking the same seed again would cost it another digest of all members. */
+        return earlier(e->now, limit) + timeout;
+    }
+    GB_UNREACHABLE();
+}
+
+/* Returns false if the link has failed. */
+static bool send_cancel(gb_engine *e, gb_link *link, const gb_lane_entry *entries, uint32_t count)
+{
+    gb_err err = gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, entries, count);
+    return link_encoded(e, link, err);
+}
+
 static void cancel_pulls(gb_engine *e, gb_link *link)
 {
     gb_lane_entry entries[ENGINE_LIST_ENTRIES];
     uint32_t count = 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer *peer = e->members.peers[slot];
-        if (count > 64 - GB_LANE_COUNT) {
-            if (!link_encoded(
-                    e, link,
-                    gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, entries, count))) {
+        if (count + GB_LANE_COUNT > ENGINE_LIST_ENTRIES) {
+            if (!send_cancel(e, link, entries, count)) {
                 return;
             }
             count = 0;
         }
+        const gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || !know_is_defined(link, slot)) {
             continue;
         }
@@ -236,21 +249,17 @@ static void cancel_pulls(gb_engine *e, gb_link *link)
         }
     }
     if (count > 0) {
-        (void)link_encoded(e, link,
-                           gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, entries, count));
+        (void)send_cancel(e, link, entries, count);
     }
 }
 
-/* Other bytes than those asked for put it off for a while: what was asked for may queue behind
- * them, or be a large value on its way. A joining node with one link is as patient: it could only
- * ask the same seed again, which a busy seed pays for with another digest of all members. */
-static gb_time_us stalled_at(const gb_engine *e, const gb_link *link)
+static void give_up(gb_engine *e, gb_link *link)
 {
-    uint64_t stall = e->settings.pull_stall_us;
-    gb_time_us patience = link->pull.pull_at + ENGINE_STALL_PATIENCE * stall;
-    bool is_only_source = !e->join.is_joined && engine_is_cut_off(e, link);
-    gb_time_us heard = earlier(is_only_source ? e->now : link->heard_at, patience);
-    return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
+    cancel_pulls(e, link);
+    release_pulls(e, link);
+    gb_transfer_on_stall(e, link);
+    gossip_want(e, link);
+    gossip_want_elsewhere(e, link->id);
 }
 
 static GB_NOINLINE void end_stalled_pulls(gb_engine *e)
@@ -258,20 +267,13 @@ static GB_NOINLINE void end_stalled_pulls(gb_engine *e)
     e->stall_at = GB_NO_TIME;
     ENGINE_EACH_LINK(e, link)
     {
-        if (!link_is_member(link) || link->pull.pull_count == 0) {
-            continue;
-        }
-        gb_time_us until = overload_extend(e, stalled_at(e, link));
+        /* An overloaded node waits longer, because the answer may be in its own socket. */
+        gb_time_us until = overload_extend(e, stall_time(e, link));
         if (e->now < until) {
             e->stall_at = earlier(e->stall_at, until);
-            continue;
+        } else {
+            give_up(e, link);
         }
-        /* Nothing came for too long: somebody else is asked, if there is somebody. */
-        link->pull.stalled_at = e->now;
-        cancel_pulls(e, link);
-        release_pulls(e, link);
-        gossip_want(e, link);
-        gossip_want_elsewhere(e, link->id);
     }
 }
 
@@ -284,4 +286,53 @@ gb_time_us pull_due(gb_engine *e)
         end_stalled_pulls(e);
     }
     return e->stall_at;
+}
+
+/* ---- Serving --------------------------------------------------------------------------------- */
+
+void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor)
+{
+    gb_lane_entry entry;
+    while (gb_lane_list_next(frame_type, cursor, &entry)) {
+        gb_participant *p = know_participant(e, link, entry.index);
+        gb_know *know = p == NULL ? NULL : know_at(e, link, p->slot);
+        if (know == NULL) {
+            e->stats.frames_ignored++; /* the member was forgotten, so the peer's pull will stall */
+            continue;
+        }
+        /* The version that the peer states replaces this node's estimate, even a greater one. */
+        gb_lane lane = (gb_lane)entry.lane;
+        know_write_down(e, link, p);
+        know->is_apart = true;
+        if (!know_state(e, link, know, lane, entry.version)) {
+            return;
+        }
+        know_end_reset(know, lane);
+        if (frame_type == GB_FRAME_RESUME) {
+            know_unpause(know, lane);
+            know_set_lazy(e, link, p->slot, false);
+        }
+        (void)feed_enqueue(e, link, p, lane, true, entry.floor);
+    }
+}
+
+void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
+{
+    if (e->is_leaving) {
+        return; /* the leave would send the lane again, from its start */
+    }
+    gb_lane_entry entry;
+    while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
+        gb_participant *p = know_participant(e, link, entry.index);
+        gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
+        if (know == NULL) {
+            continue;
+        }
+        gb_lane lane = (gb_lane)entry.lane;
+        if (know_is_unpaused(know, lane)) {
+            /* The chunks in flight may overtake the new source, and then the peer must resume. */
+            gb_feed_send_paused(e, link, p, lane, 0);
+        }
+        know_stop_sending(know, lane);
+    }
 }

@@ -8,7 +8,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 
-/* Ask the link's peer for a lane where nobody else is being asked; collected in `list`. */
+/* Whether the lane may be pulled from the link now. */
 bool pull_wanted(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane);
 /* PULL these (slot, lane) pairs: `count` numbers slot * GB_LANE_COUNT + lane. */
 void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t count);
@@ -18,6 +18,7 @@ void gb_pull_resume(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane);
 bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* Handles a PULL or RESUME frame. */
 void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor);
+/* Handles a PULL-CANCEL frame. */
 void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
 /* Pulls what the link's peer, which is leaving, has more of the members that left. It must precede
  * the PONG, which would otherwise acknowledge frames that were discarded for a gap. Returns whether
@@ -27,6 +28,7 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link *link);
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* The link is gone: its pulls are free for others. */
 void pull_link_lost(gb_engine *e, gb_link *link);
+/* Gives up the pulls that have stalled. Returns when to call again. */
 gb_time_us pull_due(gb_engine *e);
 
 #endif
