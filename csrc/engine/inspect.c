@@ -20,6 +20,7 @@
 #include "engine/replication/flow.h"
 #include "engine/session/heartbeat.h"
 #include "engine/shared/values.h"
+#include "engine/traversal/dial_back.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
 #include "platform/list.h"
@@ -220,6 +221,7 @@ static void check_link(const gb_engine *e, const gb_link *link)
     GB_ASSERT(pages == link->versions.pages_used);
     check_indexes(e, link);
     gb_heartbeats_check(e, link);
+    gb_dial_back_check(link);
 }
 
 static void check_link_lists(const gb_engine *e)

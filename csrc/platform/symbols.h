@@ -323,7 +323,6 @@
 #define reachability_dial_back gb_internal_reachability_dial_back
 #define reachability_dial_home gb_internal_reachability_dial_home
 #define reachability_due gb_internal_reachability_due
-#define reachability_linked gb_internal_reachability_linked
 #define reachability_read gb_internal_reachability_read
 #define receive_bytes gb_internal_receive_bytes
 #define recount_accusations gb_internal_recount_accusations

@@ -7,6 +7,7 @@
 
 #include "engine/core/base.h"
 #include "engine/core/context.h"
+#include "engine/core/dial_back_state.h"
 #include "engine/core/heartbeat_state.h"
 #include "engine/core/offer_list.h"
 #include "platform/buf.h"
@@ -124,7 +125,6 @@ typedef struct gb_link {
         uint64_t expected_slot; /* dialled for this participant; UINT64_MAX: a seed or probe */
         uint64_t expected_generation;
         uint32_t seed_index; /* PURPOSE_SEED */
-        bool owes_dial_back; /* see traversal/reachability.h */
         bool is_outdated;    /* see gb_engine_renew_links */
         uint64_t probe_no;   /* PURPOSE_PROBE */
         char *dial_host;
@@ -245,16 +245,15 @@ typedef struct gb_link {
         bool is_relay;       /* that acceptor relays */
         bool is_home : 1;
         bool is_own_turn : 1; /* its own data goes before that of its tunnels */
-        uint8_t dial_back_step;
         uint8_t tunnel_count; /* that it carries */
         uint16_t target_slot; /* LINK_PUNCHED */
         uint32_t tunnel_no;
-        uint32_t round_trip_us;  /* of the dial */
-        gb_time_us dial_back_at; /* 0: no dial back is pending */
+        uint32_t round_trip_us; /* of the dial */
         gb_time_us kept_until;
         gb_time_us punch_at; /* LINK_PUNCHED */
         uint64_t carrier;    /* LINK_PUNCHED: the link whose local port it uses */
     } nat;
+    gb_link_dial_back dial_back; /* traversal/dial_back.c */
 
     /* messaging/ */
     struct {

@@ -28,7 +28,7 @@
 #include "engine/session/continuity.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/stalls.h"
-#include "engine/traversal/reachability.h"
+#include "engine/traversal/dial_back.h"
 #include "engine/traversal/tunnel.h"
 #include "platform/limits.h"
 #include "platform/list.h"
@@ -324,16 +324,13 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
         engine_look_at_tree(e, e->now + ENGINE_MS);
     }
     engine_look_at_nat(e);
-    if (link_is_carrier(link)) {
-        reachability_linked(e, link, hello);
-    }
     /* Only a direct link says anything about the peer's own addresses. */
     bool is_direct = link->nat.route == LINK_DIRECT;
     if (is_direct && link->is_dialled) {
         peer_proved_diallable(e, peer, link);
     }
-    if (is_direct && (e->has_detector || link_is_carrier(link))) {
-        gb_dial_back_plan(e, link);
+    if (is_direct) {
+        gb_dial_back_start(e, link, hello);
     }
     if (old == NULL) {
         peer->link = link;

@@ -22,7 +22,7 @@
 #include "engine/session/bulk.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/lifecycle.h"
-#include "engine/traversal/reachability.h"
+#include "engine/traversal/dial_back.h"
 #include "platform/hash.h"
 #include "platform/hints.h"
 #include "platform/limits.h"
@@ -165,8 +165,10 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         link_close(e, link, gb_link_timeout_cause(e));
         return next;
     }
-    next =
-        link->dial.owes_dial_back ? earlier(silent_until, gb_dial_back_due(e, link)) : silent_until;
+    next = silent_until;
+    if (link->dial_back.is_first_dial_delayed) {
+        next = earlier(next, gb_dial_back_first_due(e, link));
+    }
     if (link->duplicate_ping != 0 && e->now >= link->duplicate_at + ENGINE_DUPLICATE_BOUND) {
         link_bye(e, link, GB_CLOSE_TIMED_OUT, GB_OK, "the duplicate link did not answer");
         return GB_NO_TIME;

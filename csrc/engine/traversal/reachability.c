@@ -2,26 +2,13 @@
 #include "engine/traversal/reachability.h"
 
 #include "codec/traversal.h"
-#include "engine/core/addresses.h"
-#include "engine/core/overload.h"
-#include "engine/membership/probe.h"
 #include "engine/membership/self.h"
 #include "engine/overlay/dial.h"
 #include "engine/replication/admission.h"
+#include "engine/traversal/dial_back.h"
 
 #include <string.h>
 
-/* The first look at a dial back. A caller whose source address is not one that it advertises is
- * reported as unreachable after this time, without waiting for the dial to time out. */
-#define FIRST_CHECK ENGINE_S
-/* On rings a dial back waits until the change that caused the link has spread. */
-#define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
-/* The dial back of a caller that is no neighbour waits this long. Visits, and links to seeds and to
- * former neighbours, have usually closed by then, and need none. */
-#define STRANGER_DELAY (3500 * ENGINE_MS)
-/* An overloaded node postpones a dial back for at most this long. */
-#define OVERLOAD_DELAY_MAX (30 * ENGINE_S)
-#define RETRY_PAUSE_MAX (300 * ENGINE_S)
 /* A node stays "behind NAT" this long after it has lost its last home. */
 #define HOMELESS_MAX (60 * ENGINE_S)
 /* How often a node without a home, or with only one, dials a member that could become one. */
@@ -73,133 +60,6 @@ static gb_err publish(gb_engine *e, gb_link *const *homes, uint32_t count)
 static bool is_hidden(const gb_engine *e)
 {
     return peer_at(e, e->self->slot)->is_behind_nat;
-}
-
-/* ---- The side that dials back -----------------------------------------------------------------
- */
-
-/* A host name may stand for the observed address, so it never counts as translated. */
-static bool is_translated(const gb_address *addresses, uint8_t count, gb_slice observed)
-{
-    for (uint8_t i = 0; i < count; i++) {
-        if (!host_is_numeric(addresses[i].host) || gb_slice_equal(addresses[i].host, observed)) {
-            return false;
-        }
-    }
-    return observed.len > 0;
-}
-
-static bool is_caller_translated(const gb_engine *e, const gb_link *link)
-{
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, link->peer, &memory, &addresses);
-    return is_translated(addresses, count, link_observed_host(link));
-}
-
-static bool is_unproved(const gb_peer *peer)
-{
-    return !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
-}
-
-void gb_dial_back_plan(gb_engine *e, gb_link *link)
-{
-    const gb_peer *peer = link->peer;
-    if (!is_unproved(peer)) {
-        return;
-    }
-    /* Dial at once in a mesh, where no other dial reaches the member with the least name. Do the
-     * same if this node dialled the link, or if the caller seems to be behind NAT. */
-    if (e->rings.is_mesh || link->is_dialled ||
-        (link_is_carrier(link) && is_caller_translated(e, link))) {
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
-    } else {
-        link->dial.owes_dial_back = true;
-        gossip_look_at(link, e->now + NEIGHBOUR_DELAY);
-    }
-}
-
-static bool is_postponed(const gb_engine *e, const gb_link *link)
-{
-    return overload_defers_work(e) && e->now < link->established_at + OVERLOAD_DELAY_MAX;
-}
-
-gb_time_us gb_dial_back_due(gb_engine *e, gb_link *link)
-{
-    const gb_peer *peer = link->peer;
-    gb_time_us at = link->established_at + NEIGHBOUR_DELAY;
-    at = e->now < at || peer->is_wanted ? at : link->established_at + STRANGER_DELAY;
-    if (e->now < at) {
-        return at;
-    }
-    if (is_postponed(e, link)) {
-        return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
-    }
-    link->dial.owes_dial_back = false;
-    if (is_unproved(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
-    }
-    return GB_NO_TIME;
-}
-
-static gb_time_us dial_back_time(const gb_engine *e)
-{
-    return e->settings.dial_timeout_us + ENGINE_S / 2;
-}
-
-static void report(gb_engine *e, gb_link *link, bool has_failed)
-{
-    const gb_dial_back message = {.has_failed = has_failed,
-                                  .is_relay = e->nat.may_relay,
-                                  .observed = link_observed_host(link)};
-    if (link->nat.is_unreachable != has_failed) {
-        link->nat.is_unreachable = has_failed;
-        (void)link_encoded(e, link, gb_dial_back_encode(&link->out, &message));
-    }
-}
-
-/* Repeats the dial back until it succeeds, and reports changes of the result to the caller. Odd
- * steps dial again, and even steps read the result and pause for a time that doubles. The counter
- * ends by alternating between 20 and 21, where the pause is RETRY_PAUSE_MAX. */
-static void check_dial_back(gb_engine *e, gb_link *link)
-{
-    const gb_peer *peer = link->peer;
-    if (peer->is_diallable) {
-        report(e, link, false);
-        link->nat.dial_back_at = 0;
-        return;
-    }
-    uint8_t step = link->nat.dial_back_step;
-    /* A dial back that was postponed, or timed out under overload, is no sign of a NAT. */
-    if (step > 0 && !link->nat.is_unreachable &&
-        (link->dial.owes_dial_back || is_postponed(e, link))) {
-        link->nat.dial_back_step = 1;
-        link->nat.dial_back_at = e->now + FIRST_CHECK;
-        return;
-    }
-    link->nat.dial_back_step = step < 21 ? step + 1 : step - 1;
-    if (step >= 2 || is_caller_translated(e, link)) {
-        report(e, link, true);
-    }
-    if (step % 2 == 1) {
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
-    }
-    link->nat.dial_back_at =
-        e->now + (step % 2 == 1 || step == 0 ? dial_back_time(e)
-                                             : earlier(ENGINE_S << (step / 2), RETRY_PAUSE_MAX));
-}
-
-void reachability_linked(gb_engine *e, gb_link *link, const gb_hello *hello)
-{
-    if (link->is_dialled) {
-        /* A link for one exchange would be closed before the report arrives. */
-        if (is_translated(e->addresses, e->address_count, hello->observed.host)) {
-            link->nat.kept_until = e->now + 3 * FIRST_CHECK;
-        }
-    } else if (!link->peer->is_diallable) {
-        link->nat.dial_back_at = e->now + FIRST_CHECK;
-        e->nat.due_at = earlier(e->nat.due_at, link->nat.dial_back_at);
-    }
 }
 
 /* ---- The side that cannot be dialled ----------------------------------------------------------
@@ -344,16 +204,5 @@ static gb_time_us keep_homes(gb_engine *e)
 gb_time_us reachability_due(gb_engine *e)
 {
     gb_time_us next = keep_homes(e);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (link->nat.dial_back_at == 0 || !link_is_member(link)) {
-            continue;
-        }
-        if (e->now >= link->nat.dial_back_at) {
-            check_dial_back(e, link);
-        }
-        next = link->nat.dial_back_at == 0 ? next : earlier(next, link->nat.dial_back_at);
-    }
-    return next;
+    return earlier(next, gb_dial_backs_due(e));
 }

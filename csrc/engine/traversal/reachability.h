@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* reachability.h: finds out whether this node is behind NAT, and publishes how to reach it then.
  *
- * A node that accepts a link dials back, and reports only a failure. The dialler keeps up to
- * ENGINE_HOMES_MAX such links open as its homes. Others reach it through those members. */
+ * A node that accepts a link dials back, and reports a failure (dial_back.c). The dialler keeps up
+ * to ENGINE_HOMES_MAX such links open as its homes. Others reach it through those members. */
 #ifndef GB_ENGINE_TRAVERSAL_REACHABILITY_H
 #define GB_ENGINE_TRAVERSAL_REACHABILITY_H
 
@@ -19,18 +19,11 @@ typedef struct gb_homes {
 } gb_homes;
 
 void reachability_read(const gb_engine *e, const gb_peer *peer, gb_homes *out);
-/* A direct link with the feature was established, and `hello` is the peer's. */
-void reachability_linked(gb_engine *e, gb_link *link, const gb_hello *hello);
 void reachability_dial_back(gb_engine *e, gb_link *link, const gb_frame *frame);
 /* Dials a member for a direct link, which replaces a punched or relayed one. Returns false if no
  * dial began. */
 bool reachability_dial_home(gb_engine *e, gb_peer *peer);
 /* Returns when it has work next. */
 gb_time_us reachability_due(gb_engine *e);
-/* Only an address that answered before can prove a crash by refusing. So the peer of a new direct
- * link is dialled, now or later, unless it has answered already. */
-void gb_dial_back_plan(gb_engine *e, gb_link *link);
-/* For a link that owes its dial back. Returns when to look again. */
-gb_time_us gb_dial_back_due(gb_engine *e, gb_link *link);
 
 #endif

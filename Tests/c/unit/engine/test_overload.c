@@ -160,6 +160,7 @@ GB_TEST(overload, a_dial_back_waits_about_30_seconds_and_reports_no_nat)
         for (uint32_t i = 0; i < COUNT; i++) {
             GB_LIST_EACH(node, &w->nodes[i].engine->table.links)
             {
+                expect_false(link_of(node)->dial_back.has_reported_failure);
                 expect_false(link_of(node)->nat.is_unreachable);
             }
         }
