@@ -41,8 +41,8 @@
 static void end_at_stop(gb_engine *e, gb_link *link)
 {
     if (link->state == LINK_OPEN) {
-        link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
-                 e->is_leaving ? "left" : "stopped");
+        link_bye(e, link, GB_CLOSE_BY_US, engine_is_leaving(e) ? GB_OK : GB_ECLOSED,
+                 engine_is_leaving(e) ? "left" : "stopped");
     } else {
         link_close(e, link, GB_CLOSE_BY_US);
     }
@@ -50,7 +50,7 @@ static void end_at_stop(gb_engine *e, gb_link *link)
 
 void engine_stop(gb_engine *e)
 {
-    e->is_stopped = true;
+    gb_phase_advance(e, PHASE_STOPPED);
     e->join.is_joining = false;
     if (e->calls.state != NULL) {
         messaging_stop(e);
@@ -134,7 +134,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     }
     if (sibling != NULL) {
         /* If the one that was to stay has gone, those that remain settle it anew. */
-        gb_link *third = e->is_stopped ? NULL : link_sibling(e, sibling);
+        gb_link *third = engine_is_stopped(e) ? NULL : link_sibling(e, sibling);
         if (third != NULL) {
             resolve_duplicate(e, third->id > sibling->id ? third : sibling,
                               third->id > sibling->id ? sibling : third);
@@ -144,7 +144,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     peer_was_heard(e, peer, link->heard_at);
     bool is_cut = cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED;
     peer->is_link_lost = is_cut && peer->is_wanted;
-    if (e->has_detector && !e->is_stopped) {
+    if (e->has_detector && !engine_is_stopped(e)) {
         gb_event event = event_make(e, GB_EVENT_LINK_CLOSED);
         event.name = peer_name(e, peer);
         event.generation = peer->generation;
@@ -172,8 +172,7 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
         cause = GB_CLOSE_RELAY;
     }
     gb_link_state state = link->state;
-    link_leave_state(e, link);
-    link->state = LINK_CLOSING;
+    gb_link_enter(e, link, LINK_CLOSING);
     link->is_doomed = false;
     link_touch(link);
     (void)link_tell_close(e, link);
@@ -288,9 +287,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     gb_retention_note_contact(e);
     gb_catalog_mark(e, peer->slot, false); /* the link may show that it runs on this host */
     gb_link *old = peer->link;
-    link->state = LINK_OPEN;
-    gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
-    link->opened_at = e->now;
+    gb_link_enter(e, link, LINK_OPEN);
     link->established_at = e->now;
     link->heard_at = e->now;
     link->peer = peer;

@@ -99,7 +99,7 @@ gb_time_us gb_dial_back_first_due(gb_engine *e, gb_link *link)
         return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
     }
     link->dial_back.is_first_dial_delayed = false;
-    if (needs_dial(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
+    if (needs_dial(peer) && peer->status != GB_STATUS_LEFT && !engine_is_leaving(e)) {
         dial(e, peer);
     }
     return GB_NO_TIME;
