@@ -27,12 +27,12 @@
 #include "engine/session/directory_guard.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/last_holder.h"
+#include "engine/session/leave.h"
 #include "engine/session/pace.h"
 #include "engine/shared/config.h"
 #include "engine/shared/storage.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
-#include "platform/assert.h"
 #include "state/map.h"
 
 void gb_engine_join(gb_engine *e, gb_time_us now)
@@ -233,10 +233,7 @@ void gb_engine_drain(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
     if (e->phase == PHASE_RUNNING) {
-        gb_phase_advance(e, PHASE_DRAINING);
-        e->drain.deadline = e->now + e->settings.leave_timeout_us;
-        gb_last_holder_dial_seeds(e);
-        (void)gb_catalog_change(e, now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
+        gb_leave_drain(e);
     }
 }
 
@@ -259,32 +256,9 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
 {
     gb_engine_drain(e, now);
     gb_phase_advance(e, PHASE_DRAINING_TO_LEAVE);
-    if (!gb_engine_is_drained(e)) {
-        return;
+    if (gb_engine_is_drained(e)) {
+        gb_leave_publish(e);
     }
-    admit_all(e); /* there is no later */
-    if (e->config != NULL) {
-        gb_cluster_config_hand_over(e);
-    }
-    gb_values_hand_over(e);
-    gb_catalog_hand_over(e);
-    gb_phase_advance(e, PHASE_LEAVING);
-    e->join.is_joining = false;
-    /* After a drain that took all the time, the others must still hear of the leave. */
-    gb_time_us least = e->now + earlier(e->settings.leave_timeout_us, ENGINE_S);
-    e->leave_deadline = e->drain.deadline > least ? e->drain.deadline : least;
-    gb_peer *peer = peer_at(e, e->self->slot);
-    GB_ASSERT(peer != NULL);
-    peer_put_status(e, peer, GB_STATUS_LEFT);
-    (void)engine_publish_self(e);
-    /* The flush does the rest. Only dials to neighbours are of use to it. */
-    ENGINE_EACH_LINK(e, link)
-    {
-        if (link->is_dialled && link->state != LINK_OPEN && link->purpose != PURPOSE_RING) {
-            link_close(e, link, GB_CLOSE_BY_US);
-        }
-    }
-    e->rings.is_ring_dirty = true;
 }
 
 gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)

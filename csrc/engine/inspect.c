@@ -19,6 +19,7 @@
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/flow.h"
 #include "engine/session/heartbeat.h"
+#include "engine/session/leave.h"
 #include "engine/shared/values.h"
 #include "engine/traversal/dial_back.h"
 #include "platform/assert.h"
@@ -222,6 +223,7 @@ static void check_link(const gb_engine *e, const gb_link *link)
     check_indexes(e, link);
     gb_heartbeats_check(e, link);
     gb_dial_back_check(link);
+    gb_leave_check_link(e, link);
 }
 
 static void check_link_lists(const gb_engine *e)

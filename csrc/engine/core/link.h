@@ -9,6 +9,7 @@
 #include "engine/core/context.h"
 #include "engine/core/dial_back_state.h"
 #include "engine/core/heartbeat_state.h"
+#include "engine/core/leave_state.h"
 #include "engine/core/offer_list.h"
 #include "platform/buf.h"
 #include "platform/list.h"
@@ -276,15 +277,7 @@ typedef struct gb_link {
 
     gb_link_continuity continuity; /* session/continuity.c, replication/own_copy.c */
     gb_link_inventory inventory;   /* shared/inventory.c */
-
-    /* session/leave.c */
-    struct {
-        gb_time_us began_at; /* when this node began to wait for an acknowledgement; 0: not yet */
-        gb_time_us asked_at; /* when it sent the latest PING for that; 0: not yet */
-        uint32_t ping;       /* its request id; 0: one is still to be sent */
-        bool is_acknowledged;
-        bool is_carried; /* the peer leaves too, and this node has answered its PING */
-    } leave;
+    gb_link_leave leave;           /* session/leave.c */
 } gb_link;
 
 void effect_dial(gb_engine *e, gb_link *link);

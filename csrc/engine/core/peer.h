@@ -7,6 +7,7 @@
 
 #include "engine/core/base.h"
 #include "engine/core/context.h"
+#include "engine/core/leave_state.h"
 #include "platform/list.h"
 #include "state/map.h"
 
@@ -40,10 +41,8 @@ typedef struct gb_peer {
     bool holds_config : 1;        /* likewise */
     bool may_have_tags : 1;       /* a tag of it was seen */
     bool awaits_refutation : 1;   /* it is back on a third party's report; see peer_learn */
-    /* The next three: while this node leaves; see session/leave.c. */
-    bool has_acknowledged_leave : 1;
-    bool was_dialled_to_leave : 1;
-    bool is_passed_over : 1; /* it cannot be reached, so the next member takes its place */
+    uint32_t recipient_state : 2; /* gb_recipient_state, of this node's leave */
+    bool was_dialled_to_leave : 1; /* the leave dials a member only once */
     uint16_t slot : 15;
     bool is_unsampled : 1;       /* since the latest break; see session/continuity.c */
     uint16_t accuser_count : 15; /* standing accusations against this life */
@@ -86,6 +85,11 @@ static inline gb_peer *peer_at(const gb_engine *e, uint32_t slot)
 static inline gb_participant *peer_participant(const gb_engine *e, const gb_peer *peer)
 {
     return gb_map_at(e->map, peer->slot);
+}
+/* Whether this node leaves, and has given the member's place on the rings to the next one. */
+static inline bool peer_is_passed_over(const gb_peer *peer)
+{
+    return gb_recipient_is_off_rings((gb_recipient_state)peer->recipient_state);
 }
 gb_slice peer_name(const gb_engine *e, const gb_peer *peer);
 bool peer_is_self(const gb_engine *e, const gb_peer *peer);

@@ -35,9 +35,8 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->has_record = false;
     peer->is_generation_shown = false;
     peer->is_transfer_open = false;
-    peer->has_acknowledged_leave = false;
+    peer->recipient_state = RECIPIENT_AWAITED;
     peer->was_dialled_to_leave = false;
-    peer->is_passed_over = false;
     peer->is_diallable = false;
     peer->answered_at = 0;
     peer->is_link_lost = false;

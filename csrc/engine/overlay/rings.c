@@ -194,7 +194,7 @@ void ring_note_change(gb_engine *e)
 static bool is_other_live(const gb_engine *e, const gb_peer *peer)
 {
     return peer != NULL && !peer_is_self(e, peer) && peer_is_live(peer) && peer->is_announced &&
-           !peer->is_passed_over;
+           !peer_is_passed_over(peer);
 }
 
 static bool peer_has_detector(const gb_peer *peer)
@@ -377,7 +377,7 @@ static bool is_next_to_us(const gb_engine *e, const gb_peer *peer)
 /* Are rings all that our neighbours follow from, and are they up to date? */
 static bool are_plain_rings(const gb_engine *e, const gb_peer *peer)
 {
-    return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer->is_passed_over &&
+    return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer_is_passed_over(peer) &&
            !engine_is_stopped(e) && e->rings.alive_count > 1 &&
            !(e->has_detector && (e->rings.blind_count > 0 || !peer_has_detector(peer)));
 }

@@ -155,8 +155,8 @@ void zones_want_neighbours(gb_engine *e)
     for (size_t i = 0; i < ZONE_DEGREE; i++) {
         gb_peer *peer = peer_at(e, zones->members[e->self->slot].neighbours[i]);
         zones->added[i] = RING_NONE;
-        if (peer == NULL || peer_is_self(e, peer) || !ring_has(e, peer) || peer->is_passed_over ||
-            peer->is_wanted) {
+        if (peer == NULL || peer_is_self(e, peer) || !ring_has(e, peer) ||
+            peer_is_passed_over(peer) || peer->is_wanted) {
             continue;
         }
         zones->added[i] = peer->slot;

@@ -226,9 +226,9 @@ void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, g
 static void outdate_leave_ping(const gb_engine *e, gb_link *link, const gb_participant *p,
                                gb_lane lane)
 {
-    if (link->leave.ping != 0 && !link->leave.is_acknowledged && lane_is_data(lane) &&
+    if (link->leave.state == LEAVE_ASKED && lane_is_data(lane) &&
         (p->is_self || peer_at(e, p->slot)->status == GB_STATUS_LEFT)) {
-        link->leave.ping = 0;
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
     }
 }
 

@@ -214,9 +214,7 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);
         gb_continuity_pong(e, link, frame->request_id);
-        if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
-            gb_leave_answered(e, link);
-        }
+        gb_leave_pong(e, link, frame->request_id);
         gb_floor_holds_pong(e, link, frame->request_id);
         probe_pong(e, link, frame->request_id);
         return;

@@ -1,5 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* leave.c: leaving the cluster.
+/* leave.c: leaving the cluster. core/leave_state.h has the states of each link and member.
+ *
+ * 1. gb_leave_drain: the node withdraws its instances, and finishes its running calls. The drain
+ *    ends at gb_leave_begins_at, in last_holder.c.
+ * 2. gb_leave_publish: it hands over its data, and sets its own status to left.
+ * 3. In each flush, leave_reach_neighbours dials the neighbours that have no link, and leave_feed
+ *    sends the leave on each link, followed by a PING. The PONG is the acknowledgement.
+ * 4. leave_check: once no answer is worth waiting for, or at the deadline, the node reports whether
+ *    a member that stays has acknowledged, and stops.
  *
  * A leaving node keeps its place on the rings, and hands its own leave and the recent leaves of
  * others to the nearest member on each side that is not leaving. Only those members could become
@@ -7,6 +15,7 @@
  * one that stays, however many nodes leave together. */
 #include "engine/session/leave.h"
 
+#include "engine/catalog/catalog.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
@@ -14,13 +23,17 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/own_accusations.h"
+#include "engine/membership/self.h"
 #include "engine/overlay/dial.h"
+#include "engine/replication/admission.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/push.h"
 #include "engine/replication/send_queue.h"
 #include "engine/session/last_holder.h"
 #include "engine/session/lifecycle.h"
+#include "engine/shared/config.h"
 #include "engine/shared/values.h"
+#include "platform/assert.h"
 #include "platform/list.h"
 #include "platform/planted.h"
 
@@ -36,58 +49,128 @@ static bool is_other(const gb_engine *e, const gb_peer *peer)
     return peer != NULL && !peer_is_self(e, peer);
 }
 
-static bool is_acknowledged(const gb_peer *peer)
+/* ---- The beginning --------------------------------------------------------------------------- */
+
+void gb_leave_drain(gb_engine *e)
 {
-    return peer->has_acknowledged_leave && peer->status != GB_STATUS_LEFT;
+    gb_phase_advance(e, PHASE_DRAINING);
+    e->drain.deadline = e->now + e->settings.leave_timeout_us;
+    gb_last_holder_dial_seeds(e);
+    (void)gb_catalog_change(e, e->now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
 }
 
+static void hand_over_data(gb_engine *e)
+{
+    admit_all(e); /* writes that wait for flow control would be lost */
+    if (e->config != NULL) {
+        gb_cluster_config_hand_over(e);
+    }
+    gb_values_hand_over(e);
+    gb_catalog_hand_over(e);
+}
+
+void gb_leave_publish(gb_engine *e)
+{
+    hand_over_data(e);
+    gb_phase_advance(e, PHASE_LEAVING);
+    e->join.is_joining = false;
+    /* After a drain that took all the time, the others must still hear of the leave. */
+    gb_time_us least = e->now + earlier(e->settings.leave_timeout_us, ENGINE_S);
+    e->leave_deadline = e->drain.deadline > least ? e->drain.deadline : least;
+    gb_peer *self = peer_at(e, e->self->slot);
+    GB_ASSERT(self != NULL);
+    peer_put_status(e, self, GB_STATUS_LEFT);
+    (void)engine_publish_self(e);
+    /* Only dials to neighbours are of use from now on. */
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link->is_dialled && link->state != LINK_OPEN && link->purpose != PURPOSE_RING) {
+            link_close(e, link, GB_CLOSE_BY_US);
+        }
+    }
+    e->rings.is_ring_dirty = true;
+}
+
+/* ---- Recipients ------------------------------------------------------------------------------ */
+
+static bool recipient_may_follow(gb_recipient_state from, gb_recipient_state to)
+{
+    switch (to) {
+    case RECIPIENT_AWAITED:
+        return false;
+    case RECIPIENT_PASSED_OVER:
+        return from == RECIPIENT_AWAITED || from == RECIPIENT_PASSED_OVER;
+    case RECIPIENT_LATE:
+        return from == RECIPIENT_PASSED_OVER;
+    case RECIPIENT_ACKNOWLEDGED:
+        return from == RECIPIENT_AWAITED || from == RECIPIENT_LATE;
+    }
+    return false;
+}
+
+static void recipient_enter(gb_peer *peer, gb_recipient_state state)
+{
+    GB_ASSERT(recipient_may_follow((gb_recipient_state)peer->recipient_state, state));
+    peer->recipient_state = state & 3u;
+}
+
+static bool has_acknowledged(const gb_peer *peer)
+{
+    return peer->recipient_state == RECIPIENT_ACKNOWLEDGED ||
+           peer->recipient_state == RECIPIENT_LATE;
+}
+
+/* A member that leaves too may be gone before it has passed this node's leave on. */
 static uint32_t count_acknowledged(const gb_engine *e)
 {
     uint32_t count = 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        count += peer != NULL && is_acknowledged(peer) ? 1 : 0;
+        if (peer != NULL && has_acknowledged(peer) &&
+            (peer->status != GB_STATUS_LEFT || GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED))) {
+            count++;
+        }
     }
     return count;
 }
 
-/* ---- Neighbours ------------------------------------------------------------------------------ */
-
-static void pass_over(gb_engine *e, gb_peer *peer)
+/* Before its first PING the link is still sending, and more links would share its bandwidth. */
+static bool is_answer_overdue(const gb_engine *e, const gb_link *link)
 {
-    peer->is_passed_over = true;
-    e->rings.is_ring_dirty = true;
+    bool has_asked = link->leave.state != LEAVE_UNSENT && link->leave.state != LEAVE_SENDING;
+    return has_asked && e->now >= link->leave.asked_at + LEAVE_ANSWER_PATIENCE;
+}
+
+/* Dials a neighbour that has no link, once. Returns false if the next member should be tried. */
+static bool try_to_reach(gb_engine *e, gb_peer *peer)
+{
+    if (peer->link != NULL) {
+        return !is_answer_overdue(e, peer->link) || count_acknowledged(e) > 0;
+    }
+    if (peer->dialling == NULL && !peer->was_dialled_to_leave) {
+        (void)ring_dial(e, peer, DIAL_FOR_LEAVE);
+    }
+    peer->was_dialled_to_leave = true;
+    return peer->dialling != NULL && e->now < peer->dialling->opened_at + LEAVE_DIAL_PATIENCE;
 }
 
 void leave_reach_neighbours(gb_engine *e)
 {
+    if (GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
+        return;
+    }
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->is_passed_over && peer->has_acknowledged_leave) {
-            peer->is_passed_over = false; /* it was only slow */
+        if (peer == NULL) {
+            continue;
+        }
+        bool is_awaited = peer->is_wanted && peer_is_live(peer) && !has_acknowledged(peer);
+        if (peer->recipient_state == RECIPIENT_LATE) {
+            recipient_enter(peer, RECIPIENT_ACKNOWLEDGED);
             e->rings.is_ring_dirty = true;
-        }
-        if (peer == NULL || !peer->is_wanted || !peer_is_live(peer) ||
-            peer->has_acknowledged_leave || GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
-            continue;
-        }
-        const gb_link *link = peer->link;
-        if (link != NULL) {
-            /* Before its PING the link is still sending, and more links would share its bandwidth.
-             */
-            if (link->leave.asked_at != 0 &&
-                e->now >= link->leave.asked_at + LEAVE_ANSWER_PATIENCE &&
-                count_acknowledged(e) == 0) {
-                pass_over(e, peer);
-            }
-            continue;
-        }
-        if (peer->dialling == NULL && !peer->was_dialled_to_leave) {
-            (void)ring_dial(e, peer, DIAL_FOR_LEAVE);
-        }
-        peer->was_dialled_to_leave = true;
-        if (peer->dialling == NULL || e->now >= peer->dialling->opened_at + LEAVE_DIAL_PATIENCE) {
-            pass_over(e, peer);
+        } else if (is_awaited && !try_to_reach(e, peer)) {
+            recipient_enter(peer, RECIPIENT_PASSED_OVER);
+            e->rings.is_ring_dirty = true;
         }
     }
 }
@@ -133,96 +216,134 @@ static bool queue_leaves(gb_engine *e, gb_link *link)
     return is_any;
 }
 
-void leave_feed(gb_engine *e, gb_link *link)
+static bool knows_peer_versions(const gb_link *link)
 {
-    if (link->leave.ping != 0 || e->own.is_publish_due) {
-        return;
+    return link->exchange.was_exchanged || link->versions.is_agreed;
+}
+
+static void begin_sending(gb_engine *e, gb_link *link)
+{
+    gb_leave_enter(&link->leave, LEAVE_SENDING);
+    link->leave.began_at = e->now;
+    e->leave_progress_at = e->now;
+    if (!knows_peer_versions(link)) {
+        gossip_begin(e, link);
     }
-    if (link->leave.began_at == 0) {
-        link->leave.began_at = e->now;
-        e->leave_progress_at = e->now;
-        if (!link->exchange.was_exchanged && !link->versions.is_agreed) {
-            gossip_begin(e, link);
-        }
-    }
+}
+
+/* Sends as much as the link has room for. Returns whether that was everything. */
+static bool send_leaves(gb_engine *e, gb_link *link)
+{
     /* Until an exchange has shown what the peer holds, all values would have to be sent. */
-    if (!link->exchange.was_exchanged && !link->versions.is_agreed) {
+    if (!knows_peer_versions(link)) {
         (void)queue_lane(e, link, e->self, GB_LANE_MEMBERSHIP);
         feed_link(e, link);
-        return;
+        return false;
     }
-    if (queue_leaves(e, link)) {
-        feed_link(e, link);
-        if (!link_is_member(link) || queue_leaves(e, link)) {
-            return;
-        }
+    if (!queue_leaves(e, link)) {
+        return true;
     }
-    /* The PING follows on the same stream, so its PONG acknowledges everything before it. */
+    feed_link(e, link);
+    return link_is_member(link) && !queue_leaves(e, link);
+}
+
+static void ask(gb_engine *e, gb_link *link)
+{
+    gb_leave_enter(&link->leave, LEAVE_ASKED);
     link->leave.ping = engine_request_no(e);
     link->leave.asked_at = e->now;
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, link->leave.ping));
 }
 
-void gb_leave_answered(gb_engine *e, gb_link *link)
+void leave_feed(gb_engine *e, gb_link *link)
 {
-    if (queue_leaves(e, link)) {
-        link->leave.ping = 0; /* leave_feed asks again, behind the rest */
+    if (e->own.is_publish_due) {
+        return; /* for lack of memory, the node record does not show the leave yet */
+    }
+    if (link->leave.state == LEAVE_UNSENT) {
+        begin_sending(e, link);
+    }
+    bool is_sending = link->leave.state == LEAVE_SENDING || link->leave.state == LEAVE_RESENDING;
+    if (is_sending && send_leaves(e, link)) {
+        ask(e, link);
+    }
+}
+
+void gb_leave_pong(gb_engine *e, gb_link *link, uint32_t request_id)
+{
+    if (link->leave.state != LEAVE_ASKED || request_id != link->leave.ping) {
         return;
     }
-    link->leave.is_acknowledged = true;
-    link->peer->has_acknowledged_leave = true;
+    if (queue_leaves(e, link)) {
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
+        return;
+    }
+    gb_leave_enter(&link->leave, LEAVE_ACKNOWLEDGED);
+    gb_peer *peer = link->peer;
+    if (!has_acknowledged(peer)) {
+        recipient_enter(peer, peer_is_passed_over(peer) ? RECIPIENT_LATE : RECIPIENT_ACKNOWLEDGED);
+    }
+}
+
+static void ask_again(const gb_engine *e, gb_link *link)
+{
+    if (link->leave.state == LEAVE_ACKNOWLEDGED) {
+        link->leave.began_at = e->now;
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
+    } else if (link->leave.state == LEAVE_ASKED) {
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
+    }
 }
 
 /* A leaving peer may take the PONG for an acknowledgement: it may not have this node's leave yet,
- * or be of a release that does not look. So this node asks its neighbours again. */
+ * or be of a release that does not check. So this node must deliver that peer's leave too. */
 void leave_pinged(gb_engine *e, gb_link *link)
 {
-    if (link->peer->status != GB_STATUS_LEFT || link->leave.is_carried ||
+    if (link->peer->status != GB_STATUS_LEFT || link->leave.has_taken_over_leave ||
         GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
         return;
     }
-    link->leave.is_carried = true;
+    link->leave.has_taken_over_leave = true;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *other = link_of(node);
         if (link_is_member(other) && other->peer->status != GB_STATUS_LEFT) {
-            other->leave.began_at = other->leave.is_acknowledged ? e->now : other->leave.began_at;
-            other->leave.is_acknowledged = false;
-            other->leave.ping = 0;
+            ask_again(e, other);
         }
     }
 }
 
 /* ---- The end --------------------------------------------------------------------------------- */
 
+/* Lowers `*next` to `at`, unless that wait is over. */
 static void wait_until(const gb_engine *e, gb_time_us at, gb_time_us *next)
 {
     *next = at > e->now ? earlier(*next, at) : *next;
 }
 
-/* When the leave needs the next look; GB_NO_TIME if it is done. */
-static gb_time_us next_look(const gb_engine *e, bool is_delivered)
+/* Until some member has acknowledged, each open link and dial is awaited up to the deadline.
+ * Afterwards only the neighbours are, and only briefly. */
+static void wait_for_member(const gb_engine *e, const gb_peer *peer, bool is_delivered,
+                            gb_time_us *next)
 {
-    gb_time_us next = e->rings.is_ring_dirty ? e->leave_deadline : GB_NO_TIME;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer *peer = e->members.peers[slot];
-        if (!is_other(e, peer) || !peer_is_live(peer)) {
-            continue;
-        }
-        const gb_link *link = peer->link;
-        bool is_needed = peer->is_wanted || peer->was_dialled_to_leave || !is_delivered;
-        if (link != NULL && !link->leave.is_acknowledged && is_needed) {
-            wait_until(e, link->leave.began_at + LEAVE_ANSWER_PATIENCE, &next);
-            wait_until(e, is_delivered ? 0 : link->leave.asked_at + LEAVE_ANSWER_PATIENCE, &next);
-            wait_until(e, is_delivered ? 0 : e->leave_deadline, &next);
-        } else if (link == NULL && peer->dialling != NULL && peer->was_dialled_to_leave) {
-            wait_until(e, peer->dialling->opened_at + LEAVE_DIAL_PATIENCE, &next);
-            /* A distant neighbour is worth a longer wait than its head start. */
-            wait_until(e, peer->dialling->opened_at + LEAVE_ANSWER_PATIENCE, &next);
-            wait_until(e, is_delivered ? 0 : e->leave_deadline, &next);
-        }
+    const gb_link *link = peer->link;
+    bool is_neighbour = peer->is_wanted || peer->was_dialled_to_leave;
+    bool is_unanswered = link != NULL && link->leave.state != LEAVE_ACKNOWLEDGED;
+    bool is_dialling = link == NULL && peer->dialling != NULL && peer->was_dialled_to_leave;
+    if (is_unanswered && (is_neighbour || !is_delivered)) {
+        wait_until(e, link->leave.began_at + LEAVE_ANSWER_PATIENCE, next);
     }
-    return next;
+    if (is_unanswered && !is_delivered) {
+        wait_until(e, link->leave.asked_at + LEAVE_ANSWER_PATIENCE, next); /* to pass it over */
+    }
+    if (is_dialling) {
+        wait_until(e, peer->dialling->opened_at + LEAVE_DIAL_PATIENCE, next); /* to pass it over */
+        /* A distant neighbour is worth a longer wait than its head start. */
+        wait_until(e, peer->dialling->opened_at + LEAVE_ANSWER_PATIENCE, next);
+    }
+    if ((is_unanswered || is_dialling) && !is_delivered) {
+        wait_until(e, e->leave_deadline, next);
+    }
 }
 
 static bool has_member_link(const gb_engine *e)
@@ -236,18 +357,28 @@ static bool has_member_link(const gb_engine *e)
     return false;
 }
 
-/* The planted bug: any two linked members suffice, even if they leave too. */
-static gb_time_us planted_next_look(const gb_engine *e)
+static bool has_live_member(const gb_engine *e)
 {
-    uint32_t links = 0;
-    uint32_t acknowledged = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link *link = link_of(node);
-        links += link_is_member(link) ? 1 : 0;
-        acknowledged += link_is_member(link) && link->leave.is_acknowledged ? 1 : 0;
+    const uint32_t *counts = e->members.member_counts;
+    return counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] > 0;
+}
+
+/* When the next of the leave's waits ends, or GB_NO_TIME if none is left. */
+static gb_time_us next_wait_end(const gb_engine *e, bool is_delivered)
+{
+    /* Changed rings may bring new neighbours. */
+    gb_time_us next = e->rings.is_ring_dirty ? e->leave_deadline : GB_NO_TIME;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (is_other(e, peer) && peer_is_live(peer)) {
+            wait_for_member(e, peer, is_delivered, &next);
+        }
     }
-    return acknowledged < links && acknowledged < 2 ? e->leave_deadline : GB_NO_TIME;
+    if (!is_delivered && has_live_member(e) && has_member_link(e)) {
+        /* If the whole cluster stops, the leaves of those who refused a dial are on their way. */
+        wait_until(e, e->leave_progress_at + LEAVE_ANSWER_PATIENCE, &next);
+    }
+    return next;
 }
 
 /* Whether the last member to go fell silent, which is also how a partition looks from this side. */
@@ -279,37 +410,41 @@ static void report_to_clients(gb_engine *e, const gb_event *left, bool loses_dat
     }
 }
 
+static void finish(gb_engine *e, uint32_t acknowledged)
+{
+    gb_values_publish_history(e); /* more writes may have arrived since the hand-over */
+    gb_event event = event_make(e, GB_EVENT_LEFT);
+    event.count = acknowledged;
+    bool loses_data = acknowledged == 0 && gb_last_holder_loses_data(e);
+    bool leaves_others_unaware = acknowledged == 0 && (has_live_member(e) || may_be_cut_off(e));
+    /* A program that stops its whole cluster in order must get no error, unless it opts in. */
+    if (leaves_others_unaware || (loses_data && e->sync.awaits_former)) {
+        event.flags = GB_LEFT_UNDELIVERED;
+    }
+    effect_notify(e, &event);
+    report_to_clients(e, &event, loses_data);
+    engine_stop(e);
+}
+
 gb_time_us leave_check(gb_engine *e)
 {
     if (engine_is_stopped(e)) {
         return GB_NO_TIME;
     }
     uint32_t acknowledged = count_acknowledged(e);
-    const uint32_t *counts = e->members.member_counts;
-    bool is_undelivered =
-        acknowledged == 0 && counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] > 0;
-    gb_time_us next = next_look(e, acknowledged > 0);
-    if (is_undelivered && has_member_link(e)) {
-        /* If the whole cluster stops, the leaves of those who refused a dial are on their way. */
-        wait_until(e, e->leave_progress_at + LEAVE_ANSWER_PATIENCE, &next);
-    }
-    if (GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
-        next = planted_next_look(e);
-        is_undelivered = is_undelivered && e->now >= e->leave_deadline;
-    }
-    if (next != GB_NO_TIME && e->now < e->leave_deadline) {
+    gb_time_us next = next_wait_end(e, acknowledged > 0);
+    bool is_cut_short = GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED) && acknowledged >= 2;
+    if (next != GB_NO_TIME && e->now < e->leave_deadline && !is_cut_short) {
         return next;
     }
-    gb_values_publish_history(e); /* more writes may have arrived since the hand-over */
-    gb_event event = event_make(e, GB_EVENT_LEFT);
-    event.count = acknowledged;
-    /* A program that stops its whole cluster in order must get no error, unless it opts in. */
-    bool loses_data = acknowledged == 0 && gb_last_holder_loses_data(e);
-    is_undelivered = is_undelivered || (acknowledged == 0 && may_be_cut_off(e)) ||
-                     (loses_data && e->sync.awaits_former);
-    event.flags = is_undelivered ? GB_LEFT_UNDELIVERED : 0;
-    effect_notify(e, &event);
-    report_to_clients(e, &event, loses_data);
-    engine_stop(e);
+    finish(e, acknowledged);
     return GB_NO_TIME;
+}
+
+/* ---- Invariants ------------------------------------------------------------------------------ */
+
+void gb_leave_check_link(const gb_engine *e, const gb_link *link)
+{
+    GB_ASSERT(link->leave.state == LEAVE_UNSENT || engine_is_leaving(e));
+    GB_ASSERT(link->leave.state != LEAVE_ASKED || link->leave.ping != 0);
 }
