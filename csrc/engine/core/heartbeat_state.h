@@ -27,6 +27,8 @@ typedef struct gb_link_heartbeat {
     uint8_t skips_left;     /* in SKIPPING, at least 1; otherwise 0 */
     uint8_t offered_skips;  /* by the latest heartbeat of this node */
     uint8_t turn;           /* counts intervals, so that the links of a node can take turns */
+    uint8_t punctual_count; /* of the peer's heartbeats in a row, up to PUNCTUAL_STREAK */
+    gb_time_us received_at; /* of the latest of them; 0: there was none */
     gb_time_us send_at;     /* a follower puts this off with each punctual heartbeat */
     gb_time_us skip_at;     /* in SKIPPING: when the next heartbeat is assumed */
     gb_time_us skipped_at;  /* when the latest one was assumed; 0: never */
@@ -38,10 +40,6 @@ typedef struct gb_link_heartbeat {
         uint64_t map_hash; /* the answer omits its hash if it equals this one */
         gb_time_us sent_at;
     } request;
-
-    gb_time_us received_at;  /* of the peer's latest heartbeat; 0: there was none */
-    uint32_t punctual_count; /* the peer's heartbeats in a row that were not late */
-    uint32_t mismatch_count; /* answers with another map hash; know_agreed resets it */
 } gb_link_heartbeat;
 
 #endif

@@ -22,11 +22,11 @@ typedef enum gb_leave_state {
 } gb_leave_state;
 
 typedef struct gb_link_leave {
-    gb_leave_state state;
+    uint8_t state;             /* gb_leave_state */
+    bool has_taken_over_leave; /* the peer leaves too, and this node has answered its PING */
     uint32_t ping;             /* in ASKED: the request id */
     gb_time_us began_at;       /* when this node began to wait for the acknowledgement */
     gb_time_us asked_at;       /* when the latest PING was sent */
-    bool has_taken_over_leave; /* the peer leaves too, and this node has answered its PING */
 } gb_link_leave;
 
 static inline bool gb_leave_may_follow(gb_leave_state from, gb_leave_state to)
@@ -49,8 +49,8 @@ static inline bool gb_leave_may_follow(gb_leave_state from, gb_leave_state to)
 /* The only way to change the state. The send queue needs it too, so it is here. */
 static inline void gb_leave_enter(gb_link_leave *leave, gb_leave_state state)
 {
-    GB_ASSERT(gb_leave_may_follow(leave->state, state));
-    leave->state = state;
+    GB_ASSERT(gb_leave_may_follow((gb_leave_state)leave->state, state));
+    leave->state = (uint8_t)state;
 }
 
 /* ---- A member -------------------------------------------------------------------------------- */

@@ -186,6 +186,7 @@ typedef struct gb_link {
         uint32_t pages_used; /* that have entries */
         bool
             is_agreed; /* hashes agreed at some time: when the map's change counter was agreed_no */
+        uint32_t mismatch_count; /* answers to heartbeats with another hash since then */
         uint64_t agreed_no;
     } versions;
 

@@ -244,7 +244,7 @@ void know_agreed(gb_engine *e, gb_link *link)
     link->versions.is_agreed = true;
     link->versions.agreed_no = gb_map_change_no(e->map);
     link->known_no = link->versions.agreed_no;
-    link->heartbeat.mismatch_count = 0;
+    link->versions.mismatch_count = 0;
     link->exchange.needs_fingerprints = false;
     link->exchange.comparison_count = 0;
     link->exchange.wants_exchange = false;

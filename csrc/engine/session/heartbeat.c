@@ -223,7 +223,11 @@ static void note_arrival(const gb_engine *e, gb_link_heartbeat *h)
 {
     uint64_t interval = e->settings.heartbeat_interval_us;
     bool is_late = h->received_at != 0 && e->now - h->received_at > interval + interval / 2;
-    h->punctual_count = is_late ? 0 : h->punctual_count + 1;
+    if (is_late) {
+        h->punctual_count = 0;
+    } else if (h->punctual_count < PUNCTUAL_STREAK) {
+        h->punctual_count++;
+    }
     h->received_at = e->now;
     h->expected_at = e->now + interval;
 }
@@ -280,7 +284,7 @@ static bool answer(gb_engine *e, gb_link *link, uint32_t id, const gb_heartbeat 
 /* Updates that are on their way also make the hashes differ, and an exchange would repeat them. */
 static bool is_exchange_needed(const gb_engine *e, const gb_link *link)
 {
-    uint32_t mismatches = link->heartbeat.mismatch_count;
+    uint32_t mismatches = link->versions.mismatch_count;
     if (overload_defers_work(e)) {
         bool has_recent_updates = e->now < link->delta_at + 2 * ENGINE_OVERLOAD_MAX;
         return mismatches % (has_recent_updates ? 16 : 4) == 0;
@@ -301,7 +305,7 @@ static void compare_hashes(gb_engine *e, gb_link *link, uint64_t peer_hash)
     if (is_repairing || is_left_to_rounds) {
         return;
     }
-    link->heartbeat.mismatch_count++;
+    link->versions.mismatch_count++;
     if (is_exchange_needed(e, link)) {
         gossip_want(e, link);
     }
