@@ -264,28 +264,26 @@ static void give_up(gb_engine *e, gb_link *link)
 
 static GB_NOINLINE void end_stalled_pulls(gb_engine *e)
 {
-    e->stall_at = GB_NO_TIME;
     ENGINE_EACH_LINK(e, link)
     {
         /* An overloaded node waits longer, because the answer may be in its own socket. */
         gb_time_us until = overload_extend(e, stall_time(e, link));
         if (e->now < until) {
-            e->stall_at = earlier(e->stall_at, until);
+            engine_plan(e, JOB_STALLED_PULLS, until);
         } else {
             give_up(e, link);
         }
     }
 }
 
-gb_time_us pull_due(gb_engine *e)
+void pull_due(gb_engine *e)
 {
     if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
         gb_transfer_sweep(e);
     }
-    if (e->now >= e->stall_at) {
+    if (engine_take_due(e, JOB_STALLED_PULLS)) {
         end_stalled_pulls(e);
     }
-    return e->stall_at;
 }
 
 /* ---- Serving --------------------------------------------------------------------------------- */

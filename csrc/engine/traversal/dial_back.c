@@ -202,7 +202,7 @@ static void plan_report(gb_engine *e, gb_link *link)
 {
     enter(link, DIAL_BACK_FIRST, e->now + EARLY_REPORT_TIME);
     link->dial_back.pause_s = PAUSE_MIN_S;
-    e->nat.due_at = earlier(e->nat.due_at, link->dial_back.due_at);
+    engine_plan(e, JOB_NAT, link->dial_back.due_at);
 }
 
 /* A link for one exchange would be closed before the peer's report arrives. */
