@@ -6,7 +6,9 @@
  *
  * To save idle traffic, a heartbeat may offer to skip the next few, and its answer may grant that.
  * pace.c decides how many. Each end then reports an assumed heartbeat to its detector in each
- * interval. An end that sees trouble sends a real heartbeat instead, which ends the skipping.
+ * interval. An end whose link is no longer calm sends a real heartbeat instead, which ends the
+ * skipping. No link is calm for 10 s after the settings have changed, or after the detector has
+ * shown doubt about any member (pace_alert).
  *
  *     OFF --> LEADING or FOLLOWING <--> SKIPPING */
 #include "engine/session/heartbeat.h"
