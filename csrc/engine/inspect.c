@@ -18,7 +18,10 @@
 #include "engine/overlay/rings.h"
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/flow.h"
+#include "engine/session/heartbeat.h"
+#include "engine/session/leave.h"
 #include "engine/shared/values.h"
+#include "engine/traversal/dial_back.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
 #include "platform/list.h"
@@ -218,6 +221,9 @@ static void check_link(const gb_engine *e, const gb_link *link)
     GB_ASSERT(queued == bits);
     GB_ASSERT(pages == link->versions.pages_used);
     check_indexes(e, link);
+    gb_heartbeats_check(e, link);
+    gb_dial_back_check(link);
+    gb_leave_check_link(e, link);
 }
 
 static void check_link_lists(const gb_engine *e)

@@ -7,6 +7,9 @@
 
 #include "engine/core/base.h"
 #include "engine/core/context.h"
+#include "engine/core/dial_back_state.h"
+#include "engine/core/heartbeat_state.h"
+#include "engine/core/leave_state.h"
 #include "engine/core/offer_list.h"
 #include "platform/buf.h"
 #include "platform/list.h"
@@ -122,7 +125,6 @@ typedef struct gb_link {
         uint64_t expected_slot; /* dialled for this participant; UINT64_MAX: a seed or probe */
         uint64_t expected_generation;
         uint32_t seed_index; /* PURPOSE_SEED */
-        bool owes_dial_back; /* see traversal/reachability.h */
         bool is_outdated;    /* see gb_engine_renew_links */
         uint64_t probe_no;   /* PURPOSE_PROBE */
         char *dial_host;
@@ -183,6 +185,7 @@ typedef struct gb_link {
         uint32_t pages_used; /* that have entries */
         bool
             is_agreed; /* hashes agreed at some time: when the map's change counter was agreed_no */
+        uint32_t mismatch_count; /* answers to heartbeats with another hash since then */
         uint64_t agreed_no;
     } versions;
 
@@ -209,23 +212,7 @@ typedef struct gb_link {
         bool asked_for_all; /* this node has asked the same of the peer */
     } tree;
 
-    /* session/heartbeat.c */
-    struct {
-        gb_time_us heartbeat_at; /* when we send the next, unless the peer does */
-        gb_time_us heartbeat_sent;
-        gb_time_us asked_at;     /* when the peer sent its last; 0: never */
-        uint32_t asked_in_time;  /* so many in a row, while we ask too */
-        uint32_t heartbeat_no;   /* request id of the one that is out; 0: none */
-        uint64_t heartbeat_hash; /* what it said */
-        uint64_t peer_hash;
-        uint32_t mismatch_count;
-        uint8_t skips;          /* heartbeats that are still to be skipped */
-        uint8_t offered;        /* skips that the heartbeat `heartbeat_no` offered */
-        uint8_t turn;           /* counts intervals; see session/pace.c */
-        gb_time_us skip_at;     /* when the next of `skips` is due */
-        gb_time_us skipped_at;  /* when the last one was skipped; 0: never */
-        gb_time_us expected_at; /* when the next real heartbeat is due, whichever end sends it */
-    } heartbeat;
+    gb_link_heartbeat heartbeat; /* session/heartbeat.c */
 
     /* replication/exchange.c, digest_out.c */
     struct {
@@ -239,13 +226,13 @@ typedef struct gb_link {
         uint32_t exchange_pulls;
     } exchange;
 
-    /* core/transfer.c, replication/pull.c */
+    /* core/transfer.c; replication/pull.c derives the state of the link's pulls from it */
     struct {
-        bool had_goal;         /* a transfer has waited for a version of its peer */
-        uint32_t pull_count;   /* outstanding pulls asked here */
-        uint32_t held_ping;    /* a leaver's PING that is answered when they end; 0: none */
-        gb_time_us pull_at;    /* last progress of them */
-        gb_time_us stalled_at; /* when they were last given up; 0: never */
+        bool had_goal;          /* a transfer has waited for a version of its peer */
+        uint32_t pull_count;    /* the lanes whose only source is this link */
+        uint32_t held_ping;     /* a leaver's PING that is answered when they end; 0: none */
+        gb_time_us progress_at; /* when one of them was last requested, or advanced */
+        gb_time_us stalled_at;  /* when they were last given up; 0: never */
         /* replication/slow_source.c */
         gb_time_us measured_since;
         uint64_t measured_bytes;
@@ -259,16 +246,15 @@ typedef struct gb_link {
         bool is_relay;       /* that acceptor relays */
         bool is_home : 1;
         bool is_own_turn : 1; /* its own data goes before that of its tunnels */
-        uint8_t dial_back_step;
         uint8_t tunnel_count; /* that it carries */
         uint16_t target_slot; /* LINK_PUNCHED */
         uint32_t tunnel_no;
-        uint32_t round_trip_us;  /* of the dial */
-        gb_time_us dial_back_at; /* 0: no dial back is pending */
+        uint32_t round_trip_us; /* of the dial */
         gb_time_us kept_until;
         gb_time_us punch_at; /* LINK_PUNCHED */
         uint64_t carrier;    /* LINK_PUNCHED: the link whose local port it uses */
     } nat;
+    gb_link_dial_back dial_back; /* traversal/dial_back.c */
 
     /* messaging/ */
     struct {
@@ -291,15 +277,7 @@ typedef struct gb_link {
 
     gb_link_continuity continuity; /* session/continuity.c, replication/own_copy.c */
     gb_link_inventory inventory;   /* shared/inventory.c */
-
-    /* session/leave.c */
-    struct {
-        gb_time_us began_at; /* when this node began to wait for an acknowledgement; 0: not yet */
-        gb_time_us asked_at; /* when it sent the latest PING for that; 0: not yet */
-        uint32_t ping;       /* its request id; 0: one is still to be sent */
-        bool is_acknowledged;
-        bool is_carried; /* the peer leaves too, and this node has answered its PING */
-    } leave;
+    gb_link_leave leave;           /* session/leave.c */
 } gb_link;
 
 void effect_dial(gb_engine *e, gb_link *link);

@@ -22,7 +22,7 @@
 #include "engine/session/bulk.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/lifecycle.h"
-#include "engine/traversal/reachability.h"
+#include "engine/traversal/dial_back.h"
 #include "platform/hash.h"
 #include "platform/hints.h"
 #include "platform/limits.h"
@@ -165,8 +165,10 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         link_close(e, link, gb_link_timeout_cause(e));
         return next;
     }
-    next =
-        link->dial.owes_dial_back ? earlier(silent_until, gb_dial_back_due(e, link)) : silent_until;
+    next = silent_until;
+    if (link->dial_back.is_first_dial_delayed) {
+        next = earlier(next, gb_dial_back_first_due(e, link));
+    }
     if (link->duplicate_ping != 0 && e->now >= link->duplicate_at + ENGINE_DUPLICATE_BOUND) {
         link_bye(e, link, GB_CLOSE_TIMED_OUT, GB_OK, "the duplicate link did not answer");
         return GB_NO_TIME;
@@ -196,19 +198,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         }
         next = e->now + 500 * ENGINE_MS < next ? e->now + 500 * ENGINE_MS : next;
     }
-    if (link->heartbeat.skips > 0 && e->now >= link->heartbeat.skip_at) {
-        skip_heartbeat(e, link);
-    }
-    if (link->heartbeat.skips > 0) {
-        next = earlier(next, link->heartbeat.skip_at);
-    }
-    if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
-        if (e->now >= link->heartbeat.heartbeat_at) {
-            send_heartbeat(e, link);
-        }
-        next = link->heartbeat.heartbeat_at < next ? link->heartbeat.heartbeat_at : next;
-    }
-    return next;
+    return earlier(next, gb_heartbeats_due(e, link));
 }
 
 static void trim_links(gb_engine *e)
