@@ -5653,7 +5653,6 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define gossip_digest gb_internal_gossip_digest
 #define gossip_due gb_internal_gossip_due
 #define gossip_ended gb_internal_gossip_ended
-#define gossip_heartbeat gb_internal_gossip_heartbeat
 #define gossip_list_all gb_internal_gossip_list_all
 #define gossip_round gb_internal_gossip_round
 #define gossip_send gb_internal_gossip_send
@@ -5858,7 +5857,6 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define reachability_dial_back gb_internal_reachability_dial_back
 #define reachability_dial_home gb_internal_reachability_dial_home
 #define reachability_due gb_internal_reachability_due
-#define reachability_linked gb_internal_reachability_linked
 #define reachability_read gb_internal_reachability_read
 #define receive_bytes gb_internal_receive_bytes
 #define recount_accusations gb_internal_recount_accusations
@@ -5895,13 +5893,11 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define self_set gb_internal_self_set
 #define self_set_fact gb_internal_self_set_fact
 #define self_settle gb_internal_self_settle
-#define send_heartbeat gb_internal_send_heartbeat
 #define sending_advance gb_internal_sending_advance
 #define sending_broken gb_internal_sending_broken
 #define sending_cancel gb_internal_sending_cancel
 #define sending_link_lost gb_internal_sending_link_lost
 #define sending_timed_out gb_internal_sending_timed_out
-#define skip_heartbeat gb_internal_skip_heartbeat
 #define stalls_link_closed gb_internal_stalls_link_closed
 #define stalls_link_opened gb_internal_stalls_link_opened
 #define sync_check gb_internal_sync_check
@@ -6997,6 +6993,155 @@ static inline bool engine_is_paper(const gb_engine *e)
 }
 
 #endif
+#line 1 "csrc/engine/core/dial_back_state.h"
+
+
+
+#ifndef GB_ENGINE_CORE_DIAL_BACK_STATE_H
+#define GB_ENGINE_CORE_DIAL_BACK_STATE_H
+
+
+
+
+typedef enum gb_dial_back_state {
+    DIAL_BACK_OFF,
+    DIAL_BACK_FIRST,
+    DIAL_BACK_WAITING,
+    DIAL_BACK_REDIALLING,
+} gb_dial_back_state;
+
+typedef struct gb_link_dial_back {
+    gb_dial_back_state state;
+    bool is_first_dial_delayed;
+    bool has_reported_failure;
+    uint16_t pause_s;
+    gb_time_us due_at;
+} gb_link_dial_back;
+
+#endif
+#line 1 "csrc/engine/core/heartbeat_state.h"
+
+
+
+
+
+#ifndef GB_ENGINE_CORE_HEARTBEAT_STATE_H
+#define GB_ENGINE_CORE_HEARTBEAT_STATE_H
+
+
+
+typedef enum gb_heartbeat_state {
+    HEARTBEAT_OFF,
+    HEARTBEAT_LEADING,
+    HEARTBEAT_FOLLOWING,
+    HEARTBEAT_SKIPPING,
+} gb_heartbeat_state;
+
+
+typedef enum gb_heartbeat_request_state {
+    HEARTBEAT_NEVER_SENT,
+    HEARTBEAT_UNANSWERED,
+    HEARTBEAT_ANSWERED,
+} gb_heartbeat_request_state;
+
+typedef struct gb_link_heartbeat {
+    gb_heartbeat_state state;
+    uint8_t skips_left;
+    uint8_t offered_skips;
+    uint8_t turn;
+    uint8_t punctual_count;
+    gb_time_us received_at;
+    gb_time_us send_at;
+    gb_time_us skip_at;
+    gb_time_us skipped_at;
+    gb_time_us expected_at;
+
+    struct {
+        gb_heartbeat_request_state state;
+        uint32_t id;
+        uint64_t map_hash;
+        gb_time_us sent_at;
+    } request;
+} gb_link_heartbeat;
+
+#endif
+#line 1 "csrc/engine/core/leave_state.h"
+
+
+
+#ifndef GB_ENGINE_CORE_LEAVE_STATE_H
+#define GB_ENGINE_CORE_LEAVE_STATE_H
+
+
+
+
+
+
+
+
+
+
+typedef enum gb_leave_state {
+    LEAVE_UNSENT,
+    LEAVE_SENDING,
+    LEAVE_ASKED,
+    LEAVE_RESENDING,
+    LEAVE_ACKNOWLEDGED,
+} gb_leave_state;
+
+typedef struct gb_link_leave {
+    uint8_t state;
+    bool has_taken_over_leave;
+    uint32_t ping;
+    gb_time_us began_at;
+    gb_time_us asked_at;
+} gb_link_leave;
+
+static inline bool gb_leave_may_follow(gb_leave_state from, gb_leave_state to)
+{
+    switch (to) {
+    case LEAVE_UNSENT:
+        return false;
+    case LEAVE_SENDING:
+        return from == LEAVE_UNSENT;
+    case LEAVE_ASKED:
+        return from == LEAVE_SENDING || from == LEAVE_RESENDING;
+    case LEAVE_RESENDING:
+        return from == LEAVE_ASKED || from == LEAVE_ACKNOWLEDGED;
+    case LEAVE_ACKNOWLEDGED:
+        return from == LEAVE_ASKED;
+    }
+    return false;
+}
+
+
+static inline void gb_leave_enter(gb_link_leave *leave, gb_leave_state state)
+{
+    GB_ASSERT(gb_leave_may_follow((gb_leave_state)leave->state, state));
+    leave->state = (uint8_t)state;
+}
+
+
+
+
+
+
+
+
+typedef enum gb_recipient_state {
+    RECIPIENT_AWAITED,
+    RECIPIENT_ACKNOWLEDGED,
+    RECIPIENT_PASSED_OVER,
+
+    RECIPIENT_LATE,
+} gb_recipient_state;
+
+static inline bool gb_recipient_is_off_rings(gb_recipient_state state)
+{
+    return state == RECIPIENT_PASSED_OVER || state == RECIPIENT_LATE;
+}
+
+#endif
 #line 1 "csrc/codec/offers.h"
 
 
@@ -7099,6 +7244,9 @@ void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator);
 
 #ifndef GB_ENGINE_CORE_LINK_H
 #define GB_ENGINE_CORE_LINK_H
+
+
+
 
 
 
@@ -7219,7 +7367,6 @@ typedef struct gb_link {
         uint64_t expected_slot;
         uint64_t expected_generation;
         uint32_t seed_index;
-        bool owes_dial_back;
         bool is_outdated;
         uint64_t probe_no;
         char *dial_host;
@@ -7280,6 +7427,7 @@ typedef struct gb_link {
         uint32_t pages_used;
         bool
             is_agreed;
+        uint32_t mismatch_count;
         uint64_t agreed_no;
     } versions;
 
@@ -7306,23 +7454,7 @@ typedef struct gb_link {
         bool asked_for_all;
     } tree;
 
-
-    struct {
-        gb_time_us heartbeat_at;
-        gb_time_us heartbeat_sent;
-        gb_time_us asked_at;
-        uint32_t asked_in_time;
-        uint32_t heartbeat_no;
-        uint64_t heartbeat_hash;
-        uint64_t peer_hash;
-        uint32_t mismatch_count;
-        uint8_t skips;
-        uint8_t offered;
-        uint8_t turn;
-        gb_time_us skip_at;
-        gb_time_us skipped_at;
-        gb_time_us expected_at;
-    } heartbeat;
+    gb_link_heartbeat heartbeat;
 
 
     struct {
@@ -7341,7 +7473,7 @@ typedef struct gb_link {
         bool had_goal;
         uint32_t pull_count;
         uint32_t held_ping;
-        gb_time_us pull_at;
+        gb_time_us progress_at;
         gb_time_us stalled_at;
 
         gb_time_us measured_since;
@@ -7356,16 +7488,15 @@ typedef struct gb_link {
         bool is_relay;
         bool is_home : 1;
         bool is_own_turn : 1;
-        uint8_t dial_back_step;
         uint8_t tunnel_count;
         uint16_t target_slot;
         uint32_t tunnel_no;
         uint32_t round_trip_us;
-        gb_time_us dial_back_at;
         gb_time_us kept_until;
         gb_time_us punch_at;
         uint64_t carrier;
     } nat;
+    gb_link_dial_back dial_back;
 
 
     struct {
@@ -7388,15 +7519,7 @@ typedef struct gb_link {
 
     gb_link_continuity continuity;
     gb_link_inventory inventory;
-
-
-    struct {
-        gb_time_us began_at;
-        gb_time_us asked_at;
-        uint32_t ping;
-        bool is_acknowledged;
-        bool is_carried;
-    } leave;
+    gb_link_leave leave;
 } gb_link__link;
 
 void effect_dial(gb_engine *e, gb_link__link *link);
@@ -7515,6 +7638,7 @@ static inline uint32_t link_count_without_clients(const gb_engine *e)
 
 
 
+
 #define ENGINE_INCARNATION_LEAP_MAX (UINT64_C(1) << 32)
 
 
@@ -7544,10 +7668,8 @@ typedef struct gb_peer {
     bool holds_config : 1;
     bool may_have_tags : 1;
     bool awaits_refutation : 1;
-
-    bool has_acknowledged_leave : 1;
+    uint32_t recipient_state : 2;
     bool was_dialled_to_leave : 1;
-    bool is_passed_over : 1;
     uint16_t slot : 15;
     bool is_unsampled : 1;
     uint16_t accuser_count : 15;
@@ -7590,6 +7712,11 @@ static inline gb_peer__peer *peer_at(const gb_engine *e, uint32_t slot)
 static inline gb_participant *peer_participant(const gb_engine *e, const gb_peer__peer *peer)
 {
     return gb_map_at(e->map, peer->slot);
+}
+
+static inline bool peer_is_passed_over(const gb_peer__peer *peer)
+{
+    return gb_recipient_is_off_rings((gb_recipient_state)peer->recipient_state);
 }
 gb_slice peer_name(const gb_engine *e, const gb_peer__peer *peer);
 bool peer_is_self(const gb_engine *e, const gb_peer__peer *peer);
@@ -12027,6 +12154,27 @@ gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_
 bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs);
 
 #endif
+#line 1 "csrc/engine/session/heartbeat.h"
+
+
+#ifndef GB_ENGINE_SESSION_HEARTBEAT_H
+#define GB_ENGINE_SESSION_HEARTBEAT_H
+
+
+
+
+
+
+void gb_heartbeats_start(gb_engine *e, gb_link__link *link, const gb_link__link *old);
+
+gb_time_us gb_heartbeats_due(gb_engine *e, gb_link__link *link);
+
+void gb_heartbeats_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame);
+
+void gb_heartbeats_on_settings(const gb_engine *e, gb_link__link *link);
+void gb_heartbeats_check(const gb_engine *e, const gb_link__link *link);
+
+#endif
 #line 1 "csrc/engine/session/last_holder.h"
 
 
@@ -12042,6 +12190,36 @@ void gb_last_holder_dial_seeds(gb_engine *e);
 gb_time_us gb_leave_begins_at(const gb_engine *e);
 
 bool gb_last_holder_loses_data(const gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/session/leave.h"
+
+
+#ifndef GB_ENGINE_SESSION_LEAVE_H
+#define GB_ENGINE_SESSION_LEAVE_H
+
+
+
+
+
+
+void gb_leave_drain(gb_engine *e);
+
+void gb_leave_publish(gb_engine *e);
+
+void gb_leave_pong(gb_engine *e, gb_link__link *link, uint32_t request_id);
+void gb_leave_check_link(const gb_engine *e, const gb_link__link *link);
+
+
+
+
+void leave_reach_neighbours(gb_engine *e);
+
+void leave_feed(gb_engine *e, gb_link__link *link);
+
+void leave_pinged(gb_engine *e, gb_link__link *link);
+
+gb_time_us leave_check(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/session/pace.h"
@@ -12344,6 +12522,27 @@ static inline uint64_t know_stated(const gb_know *know, gb_lane lane)
     return know->is_wide ? know->as.wide->version[lane] : know->as.version[lane];
 }
 
+static inline bool know_is_unpaused(const gb_know *know, gb_lane lane)
+{
+    return (know->unpaused & GB_LANE_BIT(lane)) != 0;
+}
+static inline void know_unpause(gb_know *know, gb_lane lane)
+{
+    know->unpaused |= GB_LANE_BIT(lane);
+}
+
+static inline void know_end_reset(gb_know *know, gb_lane lane)
+{
+    know->resetting &= (uint8_t)~GB_LANE_BIT(lane);
+}
+
+static inline void know_stop_sending(gb_know *know, gb_lane lane)
+{
+    know->known &= (uint8_t)~GB_LANE_BIT(lane);
+    know->unpaused &= (uint8_t)~GB_LANE_BIT(lane);
+    know_end_reset(know, lane);
+}
+
 bool know_state(gb_engine *e, gb_link__link *link, gb_know *know, gb_lane lane, uint64_t version);
 
 gb_know_wide *know_widen(gb_engine *e, gb_link__link *link, gb_know *know);
@@ -12535,6 +12734,7 @@ static inline gb_time_us overload_extend(gb_engine *e, gb_time_us due)
 
 
 
+
 typedef enum gb_transfer_state {
     TRANSFER_IDLE,
     TRANSFER_AWAITING,
@@ -12588,28 +12788,41 @@ bool gb_lane_is_partial(const gb_engine *e, const gb_peer__peer *peer, gb_lane l
 
 bool gb_lane_is_in_transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
-bool gb_link_has_transfer(const gb_engine *e, const gb_link *link);
+bool gb_link_has_transfer(const gb_engine *e, const gb_link__link *link);
+
+static inline bool gb_link_is_stalled(const gb_link__link *link)
+{
+    return link->heard_at < link->pull.stalled_at;
+}
 const gb_arrivals *gb_transfer_arrivals(const gb_peer__peer *peer, gb_lane lane);
 bool gb_chunk_is_recent(const gb_engine *e, const gb_chunk *chunk);
 
-const gb_link *gb_transfer_sender(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+const gb_link__link *gb_transfer_sender(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
 
 
 
 
-bool gb_transfer_on_pull(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane);
+bool gb_transfer_on_pull(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
 
 
-bool gb_transfer_on_reset(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane);
+bool gb_transfer_on_reset(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
 
 
 uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
-void gb_transfer_on_goal(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane,
+
+static inline void gb_transfer_on_progress(const gb_engine *e, gb_link__link *link)
+{
+    link->pull.progress_at = e->now;
+}
+
+void gb_transfer_on_stall(const gb_engine *e, gb_link__link *link);
+
+void gb_transfer_on_goal(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane,
                          uint64_t version);
 
-void gb_transfer_on_partial(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane,
+void gb_transfer_on_partial(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane,
                             uint64_t version);
 
 void gb_transfer_on_chunk(gb_engine *e, gb_peer__peer *peer, gb_lane lane, const gb_chunk *chunk,
@@ -12617,9 +12830,9 @@ void gb_transfer_on_chunk(gb_engine *e, gb_peer__peer *peer, gb_lane lane, const
 
 void gb_transfer_on_small_update(gb_peer__peer *peer, gb_lane lane);
 
-void gb_transfer_on_offer(const gb_link *link, gb_peer__peer *peer, gb_lane lane);
+void gb_transfer_on_offer(const gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
 
-void gb_transfer_on_paused(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane,
+void gb_transfer_on_paused(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane,
                            uint64_t version);
 
 void gb_transfer_on_refused(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
@@ -13366,6 +13579,7 @@ void gb_pull_resume(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_l
 bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
 void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor);
+
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 
 
@@ -13375,6 +13589,7 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link);
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 void pull_link_lost(gb_engine *e, gb_link__link *link);
+
 void pull_due(gb_engine *e);
 
 #endif
@@ -13639,28 +13854,6 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link__link *link, con
 void identity_merge(gb_engine *e, const gb_link__link *link, const gb_identity *theirs);
 
 #endif
-#line 1 "csrc/engine/session/leave.h"
-
-
-#ifndef GB_ENGINE_SESSION_LEAVE_H
-#define GB_ENGINE_SESSION_LEAVE_H
-
-
-
-
-
-
-void leave_reach_neighbours(gb_engine *e);
-
-void leave_feed(gb_engine *e, gb_link__link *link);
-
-void gb_leave_answered(gb_engine *e, gb_link__link *link);
-
-void leave_pinged(gb_engine *e, gb_link__link *link);
-
-gb_time_us leave_check(gb_engine *e);
-
-#endif
 #line 1 "csrc/engine/session/lifecycle.h"
 
 
@@ -13811,6 +14004,23 @@ void gb_count_early_accusations(gb_engine *e, gb_peer__peer *peer);
 void incarnation_grew(gb_engine *e, gb_peer__peer *peer);
 void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record *before,
                    const gb_record *after);
+
+#endif
+#line 1 "csrc/engine/traversal/dial_back.h"
+
+
+#ifndef GB_ENGINE_TRAVERSAL_DIAL_BACK_H
+#define GB_ENGINE_TRAVERSAL_DIAL_BACK_H
+
+
+
+
+void gb_dial_back_start(gb_engine *e, gb_link__link *link, const gb_hello *hello);
+
+gb_time_us gb_dial_back_first_due(gb_engine *e, gb_link__link *link);
+
+gb_time_us gb_dial_backs_due(gb_engine *e);
+void gb_dial_back_check(const gb_link__link *link);
 
 #endif
 #line 1 "csrc/engine/membership/forget.h"
@@ -15127,23 +15337,6 @@ void bulk_welcome(gb_engine *e, gb_link__link *link, const gb_hello *hello);
 gb_time_us bulk_due(gb_engine *e, gb_link__link *link);
 
 #endif
-#line 1 "csrc/engine/session/heartbeat.h"
-
-
-#ifndef GB_ENGINE_SESSION_HEARTBEAT_H
-#define GB_ENGINE_SESSION_HEARTBEAT_H
-
-
-
-
-
-void gossip_heartbeat(gb_engine *e, gb_link__link *link, const gb_frame *frame);
-void send_heartbeat(gb_engine *e, gb_link__link *link);
-
-
-void skip_heartbeat(gb_engine *e, gb_link__link *link);
-
-#endif
 #line 1 "csrc/engine/traversal/reachability.h"
 
 
@@ -15166,19 +15359,12 @@ typedef struct gb_homes {
 } gb_homes;
 
 void reachability_read(const gb_engine *e, const gb_peer__peer *peer, gb_homes *out);
-
-void reachability_linked(gb_engine *e, gb_link__link *link, const gb_hello *hello);
 void reachability_dial_back(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 
 
 bool reachability_dial_home(gb_engine *e, gb_peer__peer *peer);
 
 gb_time_us reachability_due(gb_engine *e);
-
-
-void gb_dial_back_plan(gb_engine *e, gb_link__link *link);
-
-gb_time_us gb_dial_back_due(gb_engine *e, gb_link__link *link);
 
 #endif
 #line 1 "csrc/engine/session/scope.h"
@@ -30492,6 +30678,7 @@ void gb_catalog_sources_check(const gb_engine *e)
 
 
 
+
 void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
@@ -30670,10 +30857,7 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
         if (e->settings.link_timeout_us < before.link_timeout_us) {
             link->heard_at = e->now;
         }
-        if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
-            link->heartbeat.heartbeat_at =
-                earlier(link->heartbeat.heartbeat_at, e->now + e->settings.heartbeat_interval_us);
-        }
+        gb_heartbeats_on_settings(e, link);
     }
     e->rings.is_ring_dirty = true;
 }
@@ -30695,10 +30879,7 @@ void gb_engine_drain(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
     if (e->phase == PHASE_RUNNING) {
-        gb_phase_advance(e, PHASE_DRAINING);
-        e->drain.deadline = e->now + e->settings.leave_timeout_us;
-        gb_last_holder_dial_seeds(e);
-        (void)gb_catalog_change(e, now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
+        gb_leave_drain(e);
     }
 }
 
@@ -30721,32 +30902,9 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
 {
     gb_engine_drain(e, now);
     gb_phase_advance(e, PHASE_DRAINING_TO_LEAVE);
-    if (!gb_engine_is_drained(e)) {
-        return;
+    if (gb_engine_is_drained(e)) {
+        gb_leave_publish(e);
     }
-    admit_all(e);
-    if (e->config != NULL) {
-        gb_cluster_config_hand_over(e);
-    }
-    gb_values_hand_over(e);
-    gb_catalog_hand_over(e);
-    gb_phase_advance(e, PHASE_LEAVING);
-    e->join.is_joining = false;
-
-    gb_time_us least = e->now + earlier(e->settings.leave_timeout_us, ENGINE_S);
-    e->leave_deadline = e->drain.deadline > least ? e->drain.deadline : least;
-    gb_peer__peer *peer = peer_at(e, e->self->slot);
-    GB_ASSERT(peer != NULL);
-    peer_put_status(e, peer, GB_STATUS_LEFT);
-    (void)engine_publish_self(e);
-
-    ENGINE_EACH_LINK(e, link)
-    {
-        if (link->is_dialled && link->state != LINK_OPEN && link->purpose != PURPOSE_RING) {
-            link_close(e, link, GB_CLOSE_BY_US);
-        }
-    }
-    e->rings.is_ring_dirty = true;
 }
 
 gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
@@ -31768,7 +31926,6 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link__l
     link->dial.expected_slot = UINT64_MAX;
     link->opened_at = e->now;
     link->heard_at = e->now;
-    link->heartbeat.heartbeat_at = GB_NO_TIME;
     link->unwanted_since = GB_NO_TIME;
     link->sending.backed_up_since = GB_NO_TIME;
     link->sending.window = ENGINE_WINDOW_MIN;
@@ -32572,7 +32729,7 @@ void know_agreed(gb_engine *e, gb_link__link *link)
     link->versions.is_agreed = true;
     link->versions.agreed_no = gb_map_change_no(e->map);
     link->known_no = link->versions.agreed_no;
-    link->heartbeat.mismatch_count = 0;
+    link->versions.mismatch_count = 0;
     link->exchange.needs_fingerprints = false;
     link->exchange.comparison_count = 0;
     link->exchange.wants_exchange = false;
@@ -33522,7 +33679,7 @@ static bool take_source__transfer(gb_engine *e, gb_link__link *link, gb_peer__pe
         link->pull.measured_bytes = 0;
     }
     link->pull.pull_count++;
-    link->pull.pull_at = e->now;
+    link->pull.progress_at = e->now;
     engine_plan(e, JOB_STALLED_PULLS, e->now + e->settings.pull_stall_us);
     return true;
 }
@@ -33560,6 +33717,12 @@ uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer__peer *peer, gb_lane la
     enter__transfer(transfer, is_goal_open__transfer(e, peer, lane) ? TRANSFER_AWAITING : TRANSFER_IDLE);
     free_if_unused__transfer(e, peer);
     return next_source;
+}
+
+void gb_transfer_on_stall(const gb_engine *e, gb_link__link *link)
+{
+    GB_ASSERT(link->pull.pull_count == 0);
+    link->pull.stalled_at = e->now;
 }
 
 void gb_transfer_on_goal(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
@@ -34580,6 +34743,9 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 
 
 
+
+
+
 #include <string.h>
 
 struct gb_map *gb_engine_map(const gb_engine *e)
@@ -34773,6 +34939,9 @@ static void check_link__inspect(const gb_engine *e, const gb_link__link *link)
     GB_ASSERT(queued == bits);
     GB_ASSERT(pages == link->versions.pages_used);
     check_indexes__inspect(e, link);
+    gb_heartbeats_check(e, link);
+    gb_dial_back_check(link);
+    gb_leave_check_link(e, link);
 }
 
 static void check_link_lists__inspect(const gb_engine *e)
@@ -35851,9 +36020,8 @@ static void peer_begin_life__members(gb_engine *e, gb_peer__peer *peer, uint64_t
     peer->has_record = false;
     peer->is_generation_shown = false;
     peer->is_transfer_open = false;
-    peer->has_acknowledged_leave = false;
+    peer->recipient_state = RECIPIENT_AWAITED;
     peer->was_dialled_to_leave = false;
-    peer->is_passed_over = false;
     peer->is_diallable = false;
     peer->answered_at = 0;
     peer->is_link_lost = false;
@@ -46112,7 +46280,7 @@ void ring_note_change(gb_engine *e)
 static bool is_other_live__rings(const gb_engine *e, const gb_peer__peer *peer)
 {
     return peer != NULL && !peer_is_self(e, peer) && peer_is_live(peer) && peer->is_announced &&
-           !peer->is_passed_over;
+           !peer_is_passed_over(peer);
 }
 
 static bool peer_has_detector__rings(const gb_peer__peer *peer)
@@ -46297,7 +46465,7 @@ static bool is_next_to_us__rings(const gb_engine *e, const gb_peer__peer *peer)
 
 static bool are_plain_rings__rings(const gb_engine *e, const gb_peer__peer *peer)
 {
-    return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer->is_passed_over &&
+    return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer_is_passed_over(peer) &&
            !engine_is_stopped(e) && e->rings.alive_count > 1 &&
            !(e->has_detector && (e->rings.blind_count > 0 || !peer_has_detector__rings(peer)));
 }
@@ -46937,8 +47105,8 @@ void zones_want_neighbours(gb_engine *e)
     for (size_t i = 0; i < ZONE_DEGREE; i++) {
         gb_peer__peer *peer = peer_at(e, zones->members[e->self->slot].neighbours[i]);
         zones->added[i] = RING_NONE;
-        if (peer == NULL || peer_is_self(e, peer) || !ring_has(e, peer) || peer->is_passed_over ||
-            peer->is_wanted) {
+        if (peer == NULL || peer_is_self(e, peer) || !ring_has(e, peer) ||
+            peer_is_passed_over(peer) || peer->is_wanted) {
             continue;
         }
         zones->added[i] = peer->slot;
@@ -47443,7 +47611,7 @@ static void apply_frame__apply(gb_engine *e, gb_link__link *link, const gb_frame
     switch (err) {
     case GB_OK:
         if (is_source__apply(link, peer, lane)) {
-            link->pull.pull_at = e->now;
+            gb_transfer_on_progress(e, link);
         }
 
         if (lane == GB_LANE_SYSTEM && e->timeline.checks != CHECKS_DONE &&
@@ -47538,7 +47706,7 @@ static gb_link__link *source_in_zone__crossing(const gb_engine *e, const gb_part
         gb_link__link *link = link_of(node);
         uint64_t known;
         if (link_is_member(link) && know_version(link, p, lane, &known) && known > best_version &&
-            link->heard_at >= link->pull.stalled_at && !gb_zones_differ(e, link->peer)) {
+            !gb_link_is_stalled(link) && !gb_zones_differ(e, link->peer)) {
             best = link;
             best_version = known;
         }
@@ -48256,7 +48424,6 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         e->stats.frames_ignored++;
         return;
     }
-    link->heartbeat.peer_hash = digest.map_hash;
     bucket_set__exchange theirs;
     read_buckets__exchange(&digest, &theirs);
 
@@ -48285,7 +48452,7 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         pull_send(e, link, pulls, pull_count);
     }
     gb_free(e->allocator, pulls);
-    if (link->heartbeat.peer_hash == gb_map_hash(e->map)) {
+    if (digest.map_hash == gb_map_hash(e->map)) {
         know_agreed(e, link);
     }
 }
@@ -50498,8 +50665,8 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("ENGINE_STALL_PATIENCE")
-#undef ENGINE_STALL_PATIENCE
+#pragma push_macro("EXTRA_TIMEOUTS_MAX")
+#undef EXTRA_TIMEOUTS_MAX
 #line 1 "csrc/engine/replication/pull.c"
 
 
@@ -50522,7 +50689,18 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
 
 
 
-#define ENGINE_STALL_PATIENCE 9u
+
+
+
+
+
+
+
+
+
+#define EXTRA_TIMEOUTS_MAX 9u
+
+
 
 bool pull_wanted(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
 {
@@ -50591,53 +50769,6 @@ bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer__peer *peer, gb_
            arrivals->resumed_after == gb_map_version(peer_participant(e, peer), lane);
 }
 
-void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor)
-{
-    gb_lane_entry entry;
-    while (gb_lane_list_next(frame_type, cursor, &entry)) {
-        gb_participant *p = know_participant(e, link, entry.index);
-        gb_know *know = p == NULL ? NULL : know_at(e, link, p->slot);
-        if (know == NULL) {
-            e->stats.frames_ignored++;
-            continue;
-        }
-        uint8_t bit = GB_LANE_BIT(entry.lane);
-        know_write_down(e, link, p);
-        know->is_apart = true;
-        if (!know_state(e, link, know, (gb_lane)entry.lane, entry.version)) {
-            return;
-        }
-        know->resetting &= (uint8_t)~bit;
-        if (frame_type == GB_FRAME_RESUME) {
-            know->unpaused |= bit;
-            know_set_lazy(e, link, p->slot, false);
-        }
-        (void)feed_enqueue(e, link, p, (gb_lane)entry.lane, true, entry.floor);
-    }
-}
-
-void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
-{
-    if (engine_is_leaving(e)) {
-        return;
-    }
-    gb_lane_entry entry;
-    while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
-        gb_participant *p = know_participant(e, link, entry.index);
-        gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
-        if (know != NULL && (know->unpaused & GB_LANE_BIT(entry.lane)) != 0) {
-
-            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane, 0);
-        }
-        if (know != NULL) {
-
-            know->unpaused &= (uint8_t)~GB_LANE_BIT(entry.lane);
-            know->known &= (uint8_t)~GB_LANE_BIT(entry.lane);
-            know->resetting &= (uint8_t)~GB_LANE_BIT(entry.lane);
-        }
-    }
-}
-
 bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
 {
     bool is_pulling = false;
@@ -50665,6 +50796,8 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
     return is_pulling;
 }
 
+
+
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
 {
     uint64_t next_source = gb_transfer_on_pull_ended(e, peer, lane);
@@ -50676,7 +50809,7 @@ void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
 }
 
 
-static bool is_asked_for_news__pull(const gb_participant *p, gb_lane lane)
+static bool is_incremental__pull(const gb_participant *p, gb_lane lane)
 {
     uint64_t version;
     uint64_t floor;
@@ -50696,7 +50829,7 @@ static void release_pulls__pull(gb_engine *e, const gb_link__link *link)
             }
             (void)gb_transfer_on_pull_ended(e, peer, lane);
 
-            if (!link_is_member(link) && is_asked_for_news__pull(peer_participant(e, peer), lane)) {
+            if (!link_is_member(link) && is_incremental__pull(peer_participant(e, peer), lane)) {
                 push_graft_later(e, link, peer);
             }
         }
@@ -50714,20 +50847,67 @@ void pull_link_lost(gb_engine *e, gb_link__link *link)
     }
 }
 
+
+
+
+
+typedef enum pull_state__pull {
+    PULL_NONE__pull,
+    PULL_WAITING__pull,
+    PULL_QUEUED__pull,
+    PULL_ONLY_SOURCE__pull,
+} pull_state__pull;
+
+static pull_state__pull pull_state_of__pull(const gb_engine *e, const gb_link__link *link)
+{
+    if (link->pull.pull_count == 0 || !link_is_member(link)) {
+        return PULL_NONE__pull;
+    }
+    if (!e->join.is_joined && engine_is_cut_off(e, link)) {
+        return PULL_ONLY_SOURCE__pull;
+    }
+    return link->heard_at > link->pull.progress_at ? PULL_QUEUED__pull : PULL_WAITING__pull;
+}
+
+
+
+static gb_time_us stall_time__pull(const gb_engine *e, const gb_link__link *link)
+{
+    uint64_t timeout = e->settings.pull_stall_us;
+    gb_time_us limit = link->pull.progress_at + EXTRA_TIMEOUTS_MAX * timeout;
+    switch (pull_state_of__pull(e, link)) {
+    case PULL_NONE__pull:
+        return GB_NO_TIME;
+    case PULL_WAITING__pull:
+        return link->pull.progress_at + timeout;
+    case PULL_QUEUED__pull:
+        return earlier(link->heard_at, limit) + timeout;
+    case PULL_ONLY_SOURCE__pull:
+
+        return earlier(e->now, limit) + timeout;
+    }
+    GB_UNREACHABLE();
+}
+
+
+static bool send_cancel__pull(gb_engine *e, gb_link__link *link, const gb_lane_entry *entries, uint32_t count)
+{
+    gb_err err = gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, entries, count);
+    return link_encoded(e, link, err);
+}
+
 static void cancel_pulls__pull(gb_engine *e, gb_link__link *link)
 {
     gb_lane_entry entries[ENGINE_LIST_ENTRIES];
     uint32_t count = 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (count > 64 - GB_LANE_COUNT) {
-            if (!link_encoded(
-                    e, link,
-                    gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, entries, count))) {
+        if (count + GB_LANE_COUNT > ENGINE_LIST_ENTRIES) {
+            if (!send_cancel__pull(e, link, entries, count)) {
                 return;
             }
             count = 0;
         }
+        const gb_peer__peer *peer = e->members.peers[slot];
         if (peer == NULL || !know_is_defined(link, slot)) {
             continue;
         }
@@ -50739,41 +50919,30 @@ static void cancel_pulls__pull(gb_engine *e, gb_link__link *link)
         }
     }
     if (count > 0) {
-        (void)link_encoded(e, link,
-                           gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, entries, count));
+        (void)send_cancel__pull(e, link, entries, count);
     }
 }
 
-
-
-
-static gb_time_us stalled_at__pull(const gb_engine *e, const gb_link__link *link)
+static void give_up__pull(gb_engine *e, gb_link__link *link)
 {
-    uint64_t stall = e->settings.pull_stall_us;
-    gb_time_us patience = link->pull.pull_at + ENGINE_STALL_PATIENCE * stall;
-    bool is_only_source = !e->join.is_joined && engine_is_cut_off(e, link);
-    gb_time_us heard = earlier(is_only_source ? e->now : link->heard_at, patience);
-    return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
+    cancel_pulls__pull(e, link);
+    release_pulls__pull(e, link);
+    gb_transfer_on_stall(e, link);
+    gossip_want(e, link);
+    gossip_want_elsewhere(e, link->id);
 }
 
 static GB_NOINLINE void end_stalled_pulls__pull(gb_engine *e)
 {
     ENGINE_EACH_LINK(e, link)
     {
-        if (!link_is_member(link) || link->pull.pull_count == 0) {
-            continue;
-        }
-        gb_time_us until = overload_extend(e, stalled_at__pull(e, link));
+
+        gb_time_us until = overload_extend(e, stall_time__pull(e, link));
         if (e->now < until) {
             engine_plan(e, JOB_STALLED_PULLS, until);
-            continue;
+        } else {
+            give_up__pull(e, link);
         }
-
-        link->pull.stalled_at = e->now;
-        cancel_pulls__pull(e, link);
-        release_pulls__pull(e, link);
-        gossip_want(e, link);
-        gossip_want_elsewhere(e, link->id);
     }
 }
 
@@ -50786,7 +50955,56 @@ void pull_due(gb_engine *e)
         end_stalled_pulls__pull(e);
     }
 }
-#pragma pop_macro("ENGINE_STALL_PATIENCE")
+
+
+
+void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor)
+{
+    gb_lane_entry entry;
+    while (gb_lane_list_next(frame_type, cursor, &entry)) {
+        gb_participant *p = know_participant(e, link, entry.index);
+        gb_know *know = p == NULL ? NULL : know_at(e, link, p->slot);
+        if (know == NULL) {
+            e->stats.frames_ignored++;
+            continue;
+        }
+
+        gb_lane lane = (gb_lane)entry.lane;
+        know_write_down(e, link, p);
+        know->is_apart = true;
+        if (!know_state(e, link, know, lane, entry.version)) {
+            return;
+        }
+        know_end_reset(know, lane);
+        if (frame_type == GB_FRAME_RESUME) {
+            know_unpause(know, lane);
+            know_set_lazy(e, link, p->slot, false);
+        }
+        (void)feed_enqueue(e, link, p, lane, true, entry.floor);
+    }
+}
+
+void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
+{
+    if (engine_is_leaving(e)) {
+        return;
+    }
+    gb_lane_entry entry;
+    while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
+        gb_participant *p = know_participant(e, link, entry.index);
+        gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
+        if (know == NULL) {
+            continue;
+        }
+        gb_lane lane = (gb_lane)entry.lane;
+        if (know_is_unpaused(know, lane)) {
+
+            gb_feed_send_paused(e, link, p, lane, 0);
+        }
+        know_stop_sending(know, lane);
+    }
+}
+#pragma pop_macro("EXTRA_TIMEOUTS_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("WEIGHED_LAG_MAX")
@@ -51733,9 +51951,9 @@ void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant
 static void outdate_leave_ping__send_queue(const gb_engine *e, gb_link__link *link, const gb_participant *p,
                                gb_lane lane)
 {
-    if (link->leave.ping != 0 && !link->leave.is_acknowledged && lane_is_data(lane) &&
+    if (link->leave.state == LEAVE_ASKED && lane_is_data(lane) &&
         (p->is_self || peer_at(e, p->slot)->status == GB_STATUS_LEFT)) {
-        link->leave.ping = 0;
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
     }
 }
 
@@ -53810,15 +54028,13 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);
         gb_continuity_pong(e, link, frame->request_id);
-        if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
-            gb_leave_answered(e, link);
-        }
+        gb_leave_pong(e, link, frame->request_id);
         gb_floor_holds_pong(e, link, frame->request_id);
         probe_pong(e, link, frame->request_id);
         return;
     case GB_FRAME_HEARTBEAT:
     case GB_FRAME_HEARTBEAT_ACK:
-        gossip_heartbeat(e, link, frame);
+        gb_heartbeats_receive(e, link, frame);
         return;
     case GB_FRAME_DELTAS:
         receive_deltas__dispatch(e, link, frame);
@@ -54785,10 +55001,14 @@ void handshake_reject(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 #pragma pop_macro("GENERATION_LEAP_TEXT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("ENGINE_ASKED_IN_TIME")
-#pragma push_macro("ENGINE_HEARTBEAT_STEPS")
-#undef ENGINE_ASKED_IN_TIME
-#undef ENGINE_HEARTBEAT_STEPS
+#pragma push_macro("FOLLOWER_PATIENCE")
+#pragma push_macro("PUNCTUAL_STREAK")
+#pragma push_macro("SHIFT_STEPS")
+#pragma push_macro("UPDATES_SETTLE_TIME")
+#undef FOLLOWER_PATIENCE
+#undef PUNCTUAL_STREAK
+#undef SHIFT_STEPS
+#undef UPDATES_SETTLE_TIME
 #line 1 "csrc/engine/session/heartbeat.c"
 
 
@@ -54809,87 +55029,69 @@ void handshake_reject(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 
 
 
-#define ENGINE_ASKED_IN_TIME 3u
 
-#define ENGINE_HEARTBEAT_STEPS 40u
 
-static void compare_hashes__heartbeat(gb_engine *e, gb_link__link *link)
+
+
+
+
+
+
+
+
+
+
+
+
+#define FOLLOWER_PATIENCE 2u
+
+#define PUNCTUAL_STREAK 3u
+
+#define SHIFT_STEPS 40u
+
+#define UPDATES_SETTLE_TIME (200 * ENGINE_MS)
+
+
+
+static bool is_regular__heartbeat(gb_heartbeat_state state)
 {
-    if (link->heartbeat.peer_hash == gb_map_hash(e->map)) {
-        know_agreed(e, link);
-        return;
-    }
-    bool is_for_rounds = engine_is_paper(e) && (link->features & GB_FEATURE_LOAD) != 0;
-    if (link->exchange.exchange_no != 0 || link->pull.pull_count > 0 || is_for_rounds) {
-        return;
-    }
-    link->heartbeat.mismatch_count++;
-    bool is_quiet = link->queued == 0 && feed_is_empty(link) && link->tree.i_have_count == 0 &&
-                    e->now >= link->delta_at + 200 * ENGINE_MS;
-
-    uint32_t count = link->heartbeat.mismatch_count;
-    uint32_t period = e->now < link->delta_at + 2 * ENGINE_OVERLOAD_MAX ? 16 : 4;
-    if (overload_defers_work(e) ? count % period == 0 : is_quiet || count >= 2) {
-        gossip_want(e, link);
-    }
+    return state == HEARTBEAT_LEADING || state == HEARTBEAT_FOLLOWING;
 }
 
-
-
-
-static gb_time_us next_heartbeat__heartbeat(const gb_engine *e)
+static void enter__heartbeat(gb_link_heartbeat *h, gb_heartbeat_state state)
 {
-    uint64_t interval = e->settings.heartbeat_interval_us;
-    uint64_t step = interval / ENGINE_HEARTBEAT_STEPS;
-    gb_time_us regular = e->now + interval;
-    gb_time_us at_tick = engine_after(e, interval, interval);
-    return at_tick < regular - step ? regular - step : earlier(at_tick, regular + step);
+    GB_ASSERT(state != HEARTBEAT_OFF && is_regular__heartbeat(state) != is_regular__heartbeat(h->state));
+    h->state = state;
+    h->skips_left = 0;
 }
 
-
-static bool is_peers_turn__heartbeat(const gb_engine *e, const gb_link__link *link)
+static gb_heartbeat_state regular_state__heartbeat(const gb_engine *e, const gb_link__link *link)
 {
-    return gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
-}
-
-
-
-
-static bool note_asked__heartbeat(gb_engine *e, gb_link__link *link)
-{
-    uint64_t interval = e->settings.heartbeat_interval_us;
-    bool is_slow = link->heartbeat.asked_at != 0 &&
-                   e->now - link->heartbeat.asked_at > interval + interval / 2;
-    link->heartbeat.asked_in_time = is_slow ? 0 : link->heartbeat.asked_in_time + 1;
-    link->heartbeat.asked_at = e->now;
-    link->tree.share_at = 0;
-    bool is_left_to_peer = is_peers_turn__heartbeat(e, link) && !is_slow &&
-                           (link->heartbeat.asked_in_time >= ENGINE_ASKED_IN_TIME ||
-                            link->heartbeat.heartbeat_sent == 0);
-    if (is_left_to_peer) {
-        link->heartbeat.heartbeat_at = e->now + 2 * interval;
-    } else if (link->heartbeat.skips > 0) {
-
-        link->heartbeat.heartbeat_at = next_heartbeat__heartbeat(e);
-    }
-    link->heartbeat.skips = 0;
-    link->heartbeat.expected_at = e->now + interval;
-    return is_left_to_peer;
+    bool has_greater_name = gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
+    return has_greater_name ? HEARTBEAT_FOLLOWING : HEARTBEAT_LEADING;
 }
 
 
 
 static void begin_skipping__heartbeat(gb_engine *e, gb_link__link *link, uint8_t skips)
 {
+    gb_link_heartbeat *h = &link->heartbeat;
     uint64_t interval = e->settings.heartbeat_interval_us;
-    link->heartbeat.skips = skips;
-    link->heartbeat.skip_at = e->now + interval;
-    link->heartbeat.heartbeat_at += skips * interval;
-    link->heartbeat.expected_at += skips * interval;
-    gossip_look_at(link, link->heartbeat.skip_at);
+    enter__heartbeat(h, HEARTBEAT_SKIPPING);
+    h->skips_left = skips;
+    h->skip_at = e->now + interval;
+    h->send_at += skips * interval;
+    h->expected_at += skips * interval;
+    gossip_look_at(link, h->skip_at);
 }
 
-static void tell_heartbeat__heartbeat(gb_engine *e, const gb_link__link *link, uint64_t round_trip, uint32_t flags)
+static void end_skipping__heartbeat(const gb_engine *e, gb_link__link *link)
+{
+    enter__heartbeat(&link->heartbeat, regular_state__heartbeat(e, link));
+}
+
+static void report_to_detector__heartbeat(gb_engine *e, const gb_link__link *link, uint64_t round_trip,
+                               uint32_t flags)
 {
     gb_event event = event_make(e, GB_EVENT_HEARTBEAT);
     event.name = peer_name(e, link->peer);
@@ -54900,27 +55102,190 @@ static void tell_heartbeat__heartbeat(gb_engine *e, const gb_link__link *link, u
 }
 
 
-static bool answer__heartbeat(gb_engine *e, gb_link__link *link, uint32_t request_id, const gb_heartbeat *theirs,
-                   uint8_t offered)
+
+void gb_heartbeats_start(gb_engine *e, gb_link__link *link, const gb_link__link *old)
 {
-    bool is_left_to_peer = note_asked__heartbeat(e, link);
-    link->heartbeat.peer_hash = theirs->map_hash;
+    gb_link_heartbeat *h = &link->heartbeat;
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    enter__heartbeat(h, regular_state__heartbeat(e, link));
+    h->turn = (uint8_t)(gb_hash_mix(e->self->name_hash + link->id) % ENGINE_PACE_TURNS);
+    if (h->state == HEARTBEAT_FOLLOWING) {
+        h->send_at = e->now + FOLLOWER_PATIENCE * interval;
+    } else if (old != NULL) {
+
+        bool was_skipping = old->heartbeat.state == HEARTBEAT_SKIPPING;
+        h->send_at = was_skipping ? old->heartbeat.skip_at : old->heartbeat.send_at;
+    } else {
+
+        h->send_at = engine_after(e, gb_rng_below(&e->rng, interval + 1), interval);
+    }
+    gossip_look_at(link, h->send_at);
+}
+
+void gb_heartbeats_on_settings(const gb_engine *e, gb_link__link *link)
+{
+    gb_link_heartbeat *h = &link->heartbeat;
+    h->send_at = earlier(h->send_at, e->now + e->settings.heartbeat_interval_us);
+}
+
+
+
+
+static gb_time_us next_send_time__heartbeat(const gb_engine *e)
+{
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    uint64_t step = interval / SHIFT_STEPS;
+    gb_time_us regular = e->now + interval;
+    gb_time_us at_tick = engine_after(e, interval, interval);
+    return at_tick < regular - step ? regular - step : earlier(at_tick, regular + step);
+}
+
+static void count_interval__heartbeat(gb_link_heartbeat *h)
+{
+    h->turn = (uint8_t)((h->turn + 1u) % ENGINE_PACE_TURNS);
+}
+
+
+
+static bool awaits_answer__heartbeat(const gb_engine *e, const gb_link_heartbeat *h)
+{
+    return h->request.state == HEARTBEAT_UNANSWERED &&
+           e->now < h->request.sent_at + ENGINE_EXCHANGE_BOUND;
+}
+
+static void send_heartbeat__heartbeat(gb_engine *e, gb_link__link *link)
+{
+    gb_link_heartbeat *h = &link->heartbeat;
+    if (h->state == HEARTBEAT_SKIPPING) {
+        end_skipping__heartbeat(e, link);
+    }
+    gb_heartbeat ours = {.map_hash = gb_map_hash(e->map)};
+
+
+    bool is_new_request = !awaits_answer__heartbeat(e, h);
+    ours.has_load = is_new_request && !engine_is_paper(e) && flow_ask(e, link, &ours.load);
+    bool may_offer = is_new_request && !ours.has_load && h->state == HEARTBEAT_LEADING;
+    uint8_t offer = may_offer ? pace_offer(e, link) : 0;
+
+    uint32_t id = engine_request_no(e);
+    gb_out *out = &link->out;
+    gb_err err = offer > 0
+                     ? gb_heartbeat_encode_skips(out, GB_FRAME_HEARTBEAT, id, ours.map_hash, offer)
+                     : gb_heartbeat_encode(out, GB_FRAME_HEARTBEAT, id, &ours);
+    if (link_encoded(e, link, err) && is_new_request) {
+        h->request.state = HEARTBEAT_UNANSWERED;
+        h->request.id = id;
+        h->request.map_hash = ours.map_hash;
+        h->request.sent_at = e->now;
+    }
+    link->tree.share_at = 0;
+    h->offered_skips = offer;
+    h->send_at = next_send_time__heartbeat(e);
+    h->expected_at = h->send_at + offer * e->settings.heartbeat_interval_us;
+    count_interval__heartbeat(h);
+}
+
+
+static bool may_skip__heartbeat(const gb_engine *e, const gb_link__link *link)
+{
+    bool was_paused = e->now > link->heartbeat.skip_at + e->settings.heartbeat_interval_us / 4;
+    return !was_paused && pace_is_calm(e, link);
+}
+
+
+static void skip_or_send__heartbeat(gb_engine *e, gb_link__link *link)
+{
+    gb_link_heartbeat *h = &link->heartbeat;
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    bool is_follower = regular_state__heartbeat(e, link) == HEARTBEAT_FOLLOWING;
+    if (is_follower) {
+
+        h->received_at = e->now;
+        h->punctual_count = PUNCTUAL_STREAK;
+    }
+    if (!may_skip__heartbeat(e, link)) {
+        send_heartbeat__heartbeat(e, link);
+        h->send_at += is_follower ? interval : 0;
+        return;
+    }
+    h->skips_left--;
+    h->skip_at += interval;
+    h->skipped_at = e->now;
+    if (h->skips_left == 0) {
+        enter__heartbeat(h, is_follower ? HEARTBEAT_FOLLOWING : HEARTBEAT_LEADING);
+    }
+    count_interval__heartbeat(h);
+    report_to_detector__heartbeat(e, link, 0, GB_HEARTBEAT_IS_ASSUMED);
+}
+
+gb_time_us gb_heartbeats_due(gb_engine *e, gb_link__link *link)
+{
+    const gb_link_heartbeat *h = &link->heartbeat;
+    if (h->state == HEARTBEAT_SKIPPING && e->now >= h->skip_at) {
+        skip_or_send__heartbeat(e, link);
+    }
+    gb_time_us skip_at = h->state == HEARTBEAT_SKIPPING ? h->skip_at : GB_NO_TIME;
+    if (e->now >= h->send_at) {
+        send_heartbeat__heartbeat(e, link);
+    }
+    return earlier(skip_at, h->send_at);
+}
+
+
+
+static void note_arrival__heartbeat(const gb_engine *e, gb_link_heartbeat *h)
+{
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    bool is_late = h->received_at != 0 && e->now - h->received_at > interval + interval / 2;
+    if (is_late) {
+        h->punctual_count = 0;
+    } else if (h->punctual_count < PUNCTUAL_STREAK) {
+        h->punctual_count++;
+    }
+    h->received_at = e->now;
+    h->expected_at = e->now + interval;
+}
+
+
+
+static bool relies_on_leader__heartbeat(const gb_link_heartbeat *h)
+{
+    uint32_t needed = h->request.state == HEARTBEAT_NEVER_SENT ? 1 : PUNCTUAL_STREAK;
+    return h->state == HEARTBEAT_FOLLOWING && h->punctual_count >= needed;
+}
+
+
+static bool answer__heartbeat(gb_engine *e, gb_link__link *link, uint32_t id, const gb_heartbeat *theirs,
+                   uint8_t offer)
+{
+    gb_link_heartbeat *h = &link->heartbeat;
+    if (h->state == HEARTBEAT_SKIPPING) {
+        end_skipping__heartbeat(e, link);
+        h->send_at = next_send_time__heartbeat(e);
+    }
+    note_arrival__heartbeat(e, h);
+    bool is_relying = relies_on_leader__heartbeat(h);
+    if (is_relying) {
+        h->send_at = e->now + FOLLOWER_PATIENCE * e->settings.heartbeat_interval_us;
+    }
+    link->tree.share_at = 0;
+
     gb_heartbeat ours = {.map_hash = gb_map_hash(e->map), .has_load = theirs->has_load};
     ours.is_same = ours.map_hash == theirs->map_hash && !ours.has_load;
     if (theirs->has_load) {
         flow_answer(e, &theirs->load, &ours.load);
     }
-    uint8_t skips =
-        offered > 0 && ours.is_same && is_left_to_peer ? pace_grant(e, link, offered) : 0;
-    gb_err err =
-        skips > 0
-            ? gb_heartbeat_encode_skips(&link->out, GB_FRAME_HEARTBEAT_ACK, request_id, 0, skips)
-            : gb_heartbeat_encode(&link->out, GB_FRAME_HEARTBEAT_ACK, request_id, &ours);
+
+    bool may_grant = offer > 0 && ours.is_same && is_relying;
+    uint8_t grant = may_grant ? pace_grant(e, link, offer) : 0;
+    gb_out *out = &link->out;
+    gb_err err = grant > 0 ? gb_heartbeat_encode_skips(out, GB_FRAME_HEARTBEAT_ACK, id, 0, grant)
+                           : gb_heartbeat_encode(out, GB_FRAME_HEARTBEAT_ACK, id, &ours);
     if (!link_encoded(e, link, err)) {
         return false;
     }
-    if (skips > 0) {
-        begin_skipping__heartbeat(e, link, skips);
+    if (grant > 0) {
+        begin_skipping__heartbeat(e, link, grant);
     }
     if (theirs->map_hash == ours.map_hash) {
         know_agreed(e, link);
@@ -54929,108 +55294,105 @@ static bool answer__heartbeat(gb_engine *e, gb_link__link *link, uint32_t reques
 }
 
 
-static void note_granted__heartbeat(gb_engine *e, gb_link__link *link, uint8_t skips, uint64_t round_trip)
-{
-    link->heartbeat.expected_at = link->heartbeat.heartbeat_at;
 
-    if (skips > 0 && skips <= link->heartbeat.offered &&
-        round_trip < e->settings.heartbeat_interval_us / 2) {
-        begin_skipping__heartbeat(e, link, skips);
+
+static bool is_exchange_needed__heartbeat(const gb_engine *e, const gb_link__link *link)
+{
+    uint32_t mismatches = link->versions.mismatch_count;
+    if (overload_defers_work(e)) {
+        bool has_recent_updates = e->now < link->delta_at + 2 * ENGINE_OVERLOAD_MAX;
+        return mismatches % (has_recent_updates ? 16 : 4) == 0;
+    }
+    bool is_idle = link->queued == 0 && feed_is_empty(link) && link->tree.i_have_count == 0 &&
+                   e->now >= link->delta_at + UPDATES_SETTLE_TIME;
+    return is_idle || mismatches >= 2;
+}
+
+static void compare_hashes__heartbeat(gb_engine *e, gb_link__link *link, uint64_t peer_hash)
+{
+    if (peer_hash == gb_map_hash(e->map)) {
+        know_agreed(e, link);
+        return;
+    }
+    bool is_repairing = link->exchange.exchange_no != 0 || link->pull.pull_count > 0;
+    bool is_left_to_rounds = engine_is_paper(e) && (link->features & GB_FEATURE_LOAD) != 0;
+    if (is_repairing || is_left_to_rounds) {
+        return;
+    }
+    link->versions.mismatch_count++;
+    if (is_exchange_needed__heartbeat(e, link)) {
+        gossip_want(e, link);
     }
 }
 
-void gossip_heartbeat(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+
+static uint64_t take_answer__heartbeat(gb_engine *e, gb_link__link *link, uint32_t id, const gb_heartbeat *theirs,
+                            uint8_t grant)
 {
-    gb_heartbeat heartbeat;
+    gb_link_heartbeat *h = &link->heartbeat;
+    if (h->request.state != HEARTBEAT_UNANSWERED || id != h->request.id) {
+        return 0;
+    }
+    h->request.state = HEARTBEAT_ANSWERED;
+    h->expected_at = h->send_at;
+    if (theirs->has_load) {
+        flow_moved(e, link, theirs->load.moved);
+    }
+    uint64_t round_trip = e->now - h->request.sent_at;
+
+    bool is_prompt = round_trip < e->settings.heartbeat_interval_us / 2;
+    if (grant > 0 && grant <= h->offered_skips && is_prompt) {
+        begin_skipping__heartbeat(e, link, grant);
+    }
+    compare_hashes__heartbeat(e, link, theirs->is_same ? h->request.map_hash : theirs->map_hash);
+    return round_trip;
+}
+
+void gb_heartbeats_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
     gb_slice payload = frame->payload;
-    uint8_t skips = (link->features & GB_FEATURE_SKIP) != 0
-                        ? gb_heartbeat_take_skips(frame->type, &payload)
-                        : 0;
-    gb_err err = gb_heartbeat_decode(frame->type, payload, &heartbeat);
+    bool can_skip = (link->features & GB_FEATURE_SKIP) != 0;
+    uint8_t skips = can_skip ? gb_heartbeat_take_skips(frame->type, &payload) : 0;
+    gb_heartbeat theirs;
+    gb_err err = gb_heartbeat_decode(frame->type, payload, &theirs);
     if (err != GB_OK) {
         link_fail(e, link, err, "malformed heartbeat");
         return;
     }
-    bool is_request = frame->type == GB_FRAME_HEARTBEAT;
     uint64_t round_trip = 0;
-    if (is_request) {
-        if (!answer__heartbeat(e, link, frame->request_id, &heartbeat, skips)) {
-            return;
-        }
-    } else if (frame->request_id == link->heartbeat.heartbeat_no &&
-               link->heartbeat.heartbeat_no != 0) {
-        link->heartbeat.heartbeat_no = 0;
-        link->heartbeat.peer_hash =
-            heartbeat.is_same ? link->heartbeat.heartbeat_hash : heartbeat.map_hash;
-        round_trip = e->now - link->heartbeat.heartbeat_sent;
-        if (heartbeat.has_load) {
-            flow_moved(e, link, heartbeat.load.moved);
-        }
-        note_granted__heartbeat(e, link, skips, round_trip);
-        compare_hashes__heartbeat(e, link);
+    if (frame->type == GB_FRAME_HEARTBEAT_ACK) {
+        round_trip = take_answer__heartbeat(e, link, frame->request_id, &theirs, skips);
+    } else if (!answer__heartbeat(e, link, frame->request_id, &theirs, skips)) {
+        return;
     }
+
     if (e->has_detector) {
-        tell_heartbeat__heartbeat(e, link, round_trip, 0);
+        report_to_detector__heartbeat(e, link, round_trip, 0);
         (void)link_activity_due(e, link);
     }
 }
 
-static void next_turn__heartbeat(gb_link__link *link)
+
+
+void gb_heartbeats_check(const gb_engine *e, const gb_link__link *link)
 {
-    link->heartbeat.turn = (uint8_t)((link->heartbeat.turn + 1u) % ENGINE_PACE_TURNS);
-}
-
-void send_heartbeat(gb_engine *e, gb_link__link *link)
-{
-    gb_heartbeat heartbeat = {.map_hash = gb_map_hash(e->map)};
-
-
-    bool is_awaited = link->heartbeat.heartbeat_no == 0 ||
-                      e->now >= link->heartbeat.heartbeat_sent + ENGINE_EXCHANGE_BOUND;
-    heartbeat.has_load = is_awaited && !engine_is_paper(e) && flow_ask(e, link, &heartbeat.load);
-    uint8_t offered = is_awaited && !heartbeat.has_load ? pace_offer(e, link) : 0;
-    offered = offered > 0 && is_peers_turn__heartbeat(e, link) ? 0 : offered;
-    uint32_t no = engine_request_no(e);
-    gb_err err = offered > 0 ? gb_heartbeat_encode_skips(&link->out, GB_FRAME_HEARTBEAT, no,
-                                                         heartbeat.map_hash, offered)
-                             : gb_heartbeat_encode(&link->out, GB_FRAME_HEARTBEAT, no, &heartbeat);
-    if (link_encoded(e, link, err) && is_awaited) {
-        link->heartbeat.heartbeat_no = no;
-        link->heartbeat.heartbeat_hash = heartbeat.map_hash;
-        link->heartbeat.heartbeat_sent = e->now;
-    }
-    link->tree.share_at = 0;
-    uint64_t interval = e->settings.heartbeat_interval_us;
-    link->heartbeat.heartbeat_at = next_heartbeat__heartbeat(e);
-    link->heartbeat.expected_at = link->heartbeat.heartbeat_at + offered * interval;
-    link->heartbeat.offered = offered;
-    link->heartbeat.skips = 0;
-    next_turn__heartbeat(link);
-}
-
-void skip_heartbeat(gb_engine *e, gb_link__link *link)
-{
-    uint64_t interval = e->settings.heartbeat_interval_us;
-    bool is_answerer = is_peers_turn__heartbeat(e, link);
-    if (is_answerer) {
-        link->heartbeat.asked_at = e->now;
-        link->heartbeat.asked_in_time = ENGINE_ASKED_IN_TIME;
-    }
-
-    bool is_late = e->now > link->heartbeat.skip_at + interval / 4;
-    if (is_late || !pace_is_calm(e, link)) {
-        send_heartbeat(e, link);
-        link->heartbeat.heartbeat_at += is_answerer ? interval : 0;
+    const gb_link_heartbeat *h = &link->heartbeat;
+    GB_ASSERT((h->state == HEARTBEAT_SKIPPING) == (h->skips_left > 0));
+    if (link->peer == NULL) {
         return;
     }
-    link->heartbeat.skips--;
-    link->heartbeat.skip_at += interval;
-    link->heartbeat.skipped_at = e->now;
-    next_turn__heartbeat(link);
-    tell_heartbeat__heartbeat(e, link, 0, GB_HEARTBEAT_IS_ASSUMED);
+    gb_heartbeat_state regular = regular_state__heartbeat(e, link);
+    GB_ASSERT(h->state == regular || h->state == HEARTBEAT_SKIPPING);
+
+    GB_ASSERT(regular == HEARTBEAT_LEADING || h->offered_skips == 0);
+    if (regular == HEARTBEAT_LEADING && h->state == HEARTBEAT_SKIPPING) {
+        GB_ASSERT(h->request.state == HEARTBEAT_ANSWERED);
+    }
 }
-#pragma pop_macro("ENGINE_ASKED_IN_TIME")
-#pragma pop_macro("ENGINE_HEARTBEAT_STEPS")
+#pragma pop_macro("FOLLOWER_PATIENCE")
+#pragma pop_macro("PUNCTUAL_STREAK")
+#pragma pop_macro("SHIFT_STEPS")
+#pragma pop_macro("UPDATES_SETTLE_TIME")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("SEED_FAILURES_BEFORE_ADOPTION")
@@ -55493,6 +55855,19 @@ bool gb_last_holder_loses_data(const gb_engine *e)
 
 
 
+
+
+
+
+
+
+
+
+
+
+
+
+
 #define LEAVE_DIAL_PATIENCE (250 * ENGINE_MS)
 
 #define LEAVE_ANSWER_PATIENCE ENGINE_S
@@ -55504,58 +55879,128 @@ static bool is_other__leave(const gb_engine *e, const gb_peer__peer *peer)
     return peer != NULL && !peer_is_self(e, peer);
 }
 
-static bool is_acknowledged__leave(const gb_peer__peer *peer)
+
+
+void gb_leave_drain(gb_engine *e)
 {
-    return peer->has_acknowledged_leave && peer->status != GB_STATUS_LEFT;
+    gb_phase_advance(e, PHASE_DRAINING);
+    e->drain.deadline = e->now + e->settings.leave_timeout_us;
+    gb_last_holder_dial_seeds(e);
+    (void)gb_catalog_change(e, e->now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
 }
+
+static void hand_over_data__leave(gb_engine *e)
+{
+    admit_all(e);
+    if (e->config != NULL) {
+        gb_cluster_config_hand_over(e);
+    }
+    gb_values_hand_over(e);
+    gb_catalog_hand_over(e);
+}
+
+void gb_leave_publish(gb_engine *e)
+{
+    hand_over_data__leave(e);
+    gb_phase_advance(e, PHASE_LEAVING);
+    e->join.is_joining = false;
+
+    gb_time_us least = e->now + earlier(e->settings.leave_timeout_us, ENGINE_S);
+    e->leave_deadline = e->drain.deadline > least ? e->drain.deadline : least;
+    gb_peer__peer *self = peer_at(e, e->self->slot);
+    GB_ASSERT(self != NULL);
+    peer_put_status(e, self, GB_STATUS_LEFT);
+    (void)engine_publish_self(e);
+
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link->is_dialled && link->state != LINK_OPEN && link->purpose != PURPOSE_RING) {
+            link_close(e, link, GB_CLOSE_BY_US);
+        }
+    }
+    e->rings.is_ring_dirty = true;
+}
+
+
+
+static bool recipient_may_follow__leave(gb_recipient_state from, gb_recipient_state to)
+{
+    switch (to) {
+    case RECIPIENT_AWAITED:
+        return false;
+    case RECIPIENT_PASSED_OVER:
+        return from == RECIPIENT_AWAITED || from == RECIPIENT_PASSED_OVER;
+    case RECIPIENT_LATE:
+        return from == RECIPIENT_PASSED_OVER;
+    case RECIPIENT_ACKNOWLEDGED:
+        return from == RECIPIENT_AWAITED || from == RECIPIENT_LATE;
+    }
+    return false;
+}
+
+static void recipient_enter__leave(gb_peer__peer *peer, gb_recipient_state state)
+{
+    GB_ASSERT(recipient_may_follow__leave((gb_recipient_state)peer->recipient_state, state));
+    peer->recipient_state = state & 3u;
+}
+
+static bool has_acknowledged__leave(const gb_peer__peer *peer)
+{
+    return peer->recipient_state == RECIPIENT_ACKNOWLEDGED ||
+           peer->recipient_state == RECIPIENT_LATE;
+}
+
 
 static uint32_t count_acknowledged__leave(const gb_engine *e)
 {
     uint32_t count = 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        count += peer != NULL && is_acknowledged__leave(peer) ? 1 : 0;
+        if (peer != NULL && has_acknowledged__leave(peer) &&
+            (peer->status != GB_STATUS_LEFT || GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED))) {
+            count++;
+        }
     }
     return count;
 }
 
 
-
-static void pass_over__leave(gb_engine *e, gb_peer__peer *peer)
+static bool is_answer_overdue__leave(const gb_engine *e, const gb_link__link *link)
 {
-    peer->is_passed_over = true;
-    e->rings.is_ring_dirty = true;
+    bool has_asked = link->leave.state != LEAVE_UNSENT && link->leave.state != LEAVE_SENDING;
+    return has_asked && e->now >= link->leave.asked_at + LEAVE_ANSWER_PATIENCE;
+}
+
+
+static bool try_to_reach__leave(gb_engine *e, gb_peer__peer *peer)
+{
+    if (peer->link != NULL) {
+        return !is_answer_overdue__leave(e, peer->link) || count_acknowledged__leave(e) > 0;
+    }
+    if (peer->dialling == NULL && !peer->was_dialled_to_leave) {
+        (void)ring_dial(e, peer, DIAL_FOR_LEAVE);
+    }
+    peer->was_dialled_to_leave = true;
+    return peer->dialling != NULL && e->now < peer->dialling->opened_at + LEAVE_DIAL_PATIENCE;
 }
 
 void leave_reach_neighbours(gb_engine *e)
 {
+    if (GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
+        return;
+    }
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->is_passed_over && peer->has_acknowledged_leave) {
-            peer->is_passed_over = false;
+        if (peer == NULL) {
+            continue;
+        }
+        bool is_awaited = peer->is_wanted && peer_is_live(peer) && !has_acknowledged__leave(peer);
+        if (peer->recipient_state == RECIPIENT_LATE) {
+            recipient_enter__leave(peer, RECIPIENT_ACKNOWLEDGED);
             e->rings.is_ring_dirty = true;
-        }
-        if (peer == NULL || !peer->is_wanted || !peer_is_live(peer) ||
-            peer->has_acknowledged_leave || GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
-            continue;
-        }
-        const gb_link__link *link = peer->link;
-        if (link != NULL) {
-
-
-            if (link->leave.asked_at != 0 &&
-                e->now >= link->leave.asked_at + LEAVE_ANSWER_PATIENCE &&
-                count_acknowledged__leave(e) == 0) {
-                pass_over__leave(e, peer);
-            }
-            continue;
-        }
-        if (peer->dialling == NULL && !peer->was_dialled_to_leave) {
-            (void)ring_dial(e, peer, DIAL_FOR_LEAVE);
-        }
-        peer->was_dialled_to_leave = true;
-        if (peer->dialling == NULL || e->now >= peer->dialling->opened_at + LEAVE_DIAL_PATIENCE) {
-            pass_over__leave(e, peer);
+        } else if (is_awaited && !try_to_reach__leave(e, peer)) {
+            recipient_enter__leave(peer, RECIPIENT_PASSED_OVER);
+            e->rings.is_ring_dirty = true;
         }
     }
 }
@@ -55601,65 +56046,103 @@ static bool queue_leaves__leave(gb_engine *e, gb_link__link *link)
     return is_any;
 }
 
-void leave_feed(gb_engine *e, gb_link__link *link)
+static bool knows_peer_versions__leave(const gb_link__link *link)
 {
-    if (link->leave.ping != 0 || e->own.is_publish_due) {
-        return;
-    }
-    if (link->leave.began_at == 0) {
-        link->leave.began_at = e->now;
-        e->leave_progress_at = e->now;
-        if (!link->exchange.was_exchanged && !link->versions.is_agreed) {
-            gossip_begin(e, link);
-        }
-    }
+    return link->exchange.was_exchanged || link->versions.is_agreed;
+}
 
-    if (!link->exchange.was_exchanged && !link->versions.is_agreed) {
+static void begin_sending__leave(gb_engine *e, gb_link__link *link)
+{
+    gb_leave_enter(&link->leave, LEAVE_SENDING);
+    link->leave.began_at = e->now;
+    e->leave_progress_at = e->now;
+    if (!knows_peer_versions__leave(link)) {
+        gossip_begin(e, link);
+    }
+}
+
+
+static bool send_leaves__leave(gb_engine *e, gb_link__link *link)
+{
+
+    if (!knows_peer_versions__leave(link)) {
         (void)queue_lane__leave(e, link, e->self, GB_LANE_MEMBERSHIP);
         feed_link(e, link);
-        return;
+        return false;
     }
-    if (queue_leaves__leave(e, link)) {
-        feed_link(e, link);
-        if (!link_is_member(link) || queue_leaves__leave(e, link)) {
-            return;
-        }
+    if (!queue_leaves__leave(e, link)) {
+        return true;
     }
+    feed_link(e, link);
+    return link_is_member(link) && !queue_leaves__leave(e, link);
+}
 
+static void ask__leave(gb_engine *e, gb_link__link *link)
+{
+    gb_leave_enter(&link->leave, LEAVE_ASKED);
     link->leave.ping = engine_request_no(e);
     link->leave.asked_at = e->now;
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, link->leave.ping));
 }
 
-void gb_leave_answered(gb_engine *e, gb_link__link *link)
+void leave_feed(gb_engine *e, gb_link__link *link)
 {
-    if (queue_leaves__leave(e, link)) {
-        link->leave.ping = 0;
+    if (e->own.is_publish_due) {
         return;
     }
-    link->leave.is_acknowledged = true;
-    link->peer->has_acknowledged_leave = true;
+    if (link->leave.state == LEAVE_UNSENT) {
+        begin_sending__leave(e, link);
+    }
+    bool is_sending = link->leave.state == LEAVE_SENDING || link->leave.state == LEAVE_RESENDING;
+    if (is_sending && send_leaves__leave(e, link)) {
+        ask__leave(e, link);
+    }
+}
+
+void gb_leave_pong(gb_engine *e, gb_link__link *link, uint32_t request_id)
+{
+    if (link->leave.state != LEAVE_ASKED || request_id != link->leave.ping) {
+        return;
+    }
+    if (queue_leaves__leave(e, link)) {
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
+        return;
+    }
+    gb_leave_enter(&link->leave, LEAVE_ACKNOWLEDGED);
+    gb_peer__peer *peer = link->peer;
+    if (!has_acknowledged__leave(peer)) {
+        recipient_enter__leave(peer, peer_is_passed_over(peer) ? RECIPIENT_LATE : RECIPIENT_ACKNOWLEDGED);
+    }
+}
+
+static void ask_again__leave(const gb_engine *e, gb_link__link *link)
+{
+    if (link->leave.state == LEAVE_ACKNOWLEDGED) {
+        link->leave.began_at = e->now;
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
+    } else if (link->leave.state == LEAVE_ASKED) {
+        gb_leave_enter(&link->leave, LEAVE_RESENDING);
+    }
 }
 
 
 
 void leave_pinged(gb_engine *e, gb_link__link *link)
 {
-    if (link->peer->status != GB_STATUS_LEFT || link->leave.is_carried ||
+    if (link->peer->status != GB_STATUS_LEFT || link->leave.has_taken_over_leave ||
         GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
         return;
     }
-    link->leave.is_carried = true;
+    link->leave.has_taken_over_leave = true;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *other = link_of(node);
         if (link_is_member(other) && other->peer->status != GB_STATUS_LEFT) {
-            other->leave.began_at = other->leave.is_acknowledged ? e->now : other->leave.began_at;
-            other->leave.is_acknowledged = false;
-            other->leave.ping = 0;
+            ask_again__leave(e, other);
         }
     }
 }
+
 
 
 
@@ -55669,28 +56152,28 @@ static void wait_until__leave(const gb_engine *e, gb_time_us at, gb_time_us *nex
 }
 
 
-static gb_time_us next_look__leave(const gb_engine *e, bool is_delivered)
-{
-    gb_time_us next = e->rings.is_ring_dirty ? e->leave_deadline : GB_NO_TIME;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (!is_other__leave(e, peer) || !peer_is_live(peer)) {
-            continue;
-        }
-        const gb_link__link *link = peer->link;
-        bool is_needed = peer->is_wanted || peer->was_dialled_to_leave || !is_delivered;
-        if (link != NULL && !link->leave.is_acknowledged && is_needed) {
-            wait_until__leave(e, link->leave.began_at + LEAVE_ANSWER_PATIENCE, &next);
-            wait_until__leave(e, is_delivered ? 0 : link->leave.asked_at + LEAVE_ANSWER_PATIENCE, &next);
-            wait_until__leave(e, is_delivered ? 0 : e->leave_deadline, &next);
-        } else if (link == NULL && peer->dialling != NULL && peer->was_dialled_to_leave) {
-            wait_until__leave(e, peer->dialling->opened_at + LEAVE_DIAL_PATIENCE, &next);
 
-            wait_until__leave(e, peer->dialling->opened_at + LEAVE_ANSWER_PATIENCE, &next);
-            wait_until__leave(e, is_delivered ? 0 : e->leave_deadline, &next);
-        }
+static void wait_for_member__leave(const gb_engine *e, const gb_peer__peer *peer, bool is_delivered,
+                            gb_time_us *next)
+{
+    const gb_link__link *link = peer->link;
+    bool is_neighbour = peer->is_wanted || peer->was_dialled_to_leave;
+    bool is_unanswered = link != NULL && link->leave.state != LEAVE_ACKNOWLEDGED;
+    bool is_dialling = link == NULL && peer->dialling != NULL && peer->was_dialled_to_leave;
+    if (is_unanswered && (is_neighbour || !is_delivered)) {
+        wait_until__leave(e, link->leave.began_at + LEAVE_ANSWER_PATIENCE, next);
     }
-    return next;
+    if (is_unanswered && !is_delivered) {
+        wait_until__leave(e, link->leave.asked_at + LEAVE_ANSWER_PATIENCE, next);
+    }
+    if (is_dialling) {
+        wait_until__leave(e, peer->dialling->opened_at + LEAVE_DIAL_PATIENCE, next);
+
+        wait_until__leave(e, peer->dialling->opened_at + LEAVE_ANSWER_PATIENCE, next);
+    }
+    if ((is_unanswered || is_dialling) && !is_delivered) {
+        wait_until__leave(e, e->leave_deadline, next);
+    }
 }
 
 static bool has_member_link__leave(const gb_engine *e)
@@ -55704,18 +56187,28 @@ static bool has_member_link__leave(const gb_engine *e)
     return false;
 }
 
-
-static gb_time_us planted_next_look__leave(const gb_engine *e)
+static bool has_live_member__leave(const gb_engine *e)
 {
-    uint32_t links = 0;
-    uint32_t acknowledged = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link__link *link = link_of(node);
-        links += link_is_member(link) ? 1 : 0;
-        acknowledged += link_is_member(link) && link->leave.is_acknowledged ? 1 : 0;
+    const uint32_t *counts = e->members.member_counts;
+    return counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] > 0;
+}
+
+
+static gb_time_us next_wait_end__leave(const gb_engine *e, bool is_delivered)
+{
+
+    gb_time_us next = e->rings.is_ring_dirty ? e->leave_deadline : GB_NO_TIME;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        if (is_other__leave(e, peer) && peer_is_live(peer)) {
+            wait_for_member__leave(e, peer, is_delivered, &next);
+        }
     }
-    return acknowledged < links && acknowledged < 2 ? e->leave_deadline : GB_NO_TIME;
+    if (!is_delivered && has_live_member__leave(e) && has_member_link__leave(e)) {
+
+        wait_until__leave(e, e->leave_progress_at + LEAVE_ANSWER_PATIENCE, &next);
+    }
+    return next;
 }
 
 
@@ -55747,39 +56240,43 @@ static void report_to_clients__leave(gb_engine *e, const gb_event *left, bool lo
     }
 }
 
+static void finish__leave(gb_engine *e, uint32_t acknowledged)
+{
+    gb_values_publish_history(e);
+    gb_event event = event_make(e, GB_EVENT_LEFT);
+    event.count = acknowledged;
+    bool loses_data = acknowledged == 0 && gb_last_holder_loses_data(e);
+    bool leaves_others_unaware = acknowledged == 0 && (has_live_member__leave(e) || may_be_cut_off__leave(e));
+
+    if (leaves_others_unaware || (loses_data && e->sync.awaits_former)) {
+        event.flags = GB_LEFT_UNDELIVERED;
+    }
+    effect_notify(e, &event);
+    report_to_clients__leave(e, &event, loses_data);
+    engine_stop(e);
+}
+
 gb_time_us leave_check(gb_engine *e)
 {
     if (engine_is_stopped(e)) {
         return GB_NO_TIME;
     }
     uint32_t acknowledged = count_acknowledged__leave(e);
-    const uint32_t *counts = e->members.member_counts;
-    bool is_undelivered =
-        acknowledged == 0 && counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] > 0;
-    gb_time_us next = next_look__leave(e, acknowledged > 0);
-    if (is_undelivered && has_member_link__leave(e)) {
-
-        wait_until__leave(e, e->leave_progress_at + LEAVE_ANSWER_PATIENCE, &next);
-    }
-    if (GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
-        next = planted_next_look__leave(e);
-        is_undelivered = is_undelivered && e->now >= e->leave_deadline;
-    }
-    if (next != GB_NO_TIME && e->now < e->leave_deadline) {
+    gb_time_us next = next_wait_end__leave(e, acknowledged > 0);
+    bool is_cut_short = GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED) && acknowledged >= 2;
+    if (next != GB_NO_TIME && e->now < e->leave_deadline && !is_cut_short) {
         return next;
     }
-    gb_values_publish_history(e);
-    gb_event event = event_make(e, GB_EVENT_LEFT);
-    event.count = acknowledged;
-
-    bool loses_data = acknowledged == 0 && gb_last_holder_loses_data(e);
-    is_undelivered = is_undelivered || (acknowledged == 0 && may_be_cut_off__leave(e)) ||
-                     (loses_data && e->sync.awaits_former);
-    event.flags = is_undelivered ? GB_LEFT_UNDELIVERED : 0;
-    effect_notify(e, &event);
-    report_to_clients__leave(e, &event, loses_data);
-    engine_stop(e);
+    finish__leave(e, acknowledged);
     return GB_NO_TIME;
+}
+
+
+
+void gb_leave_check_link(const gb_engine *e, const gb_link__link *link)
+{
+    GB_ASSERT(link->leave.state == LEAVE_UNSENT || engine_is_leaving(e));
+    GB_ASSERT(link->leave.state != LEAVE_ASKED || link->leave.ping != 0);
 }
 #pragma pop_macro("LEAVE_ANSWER_PATIENCE")
 #pragma pop_macro("LEAVE_DIAL_PATIENCE")
@@ -55789,8 +56286,6 @@ gb_time_us leave_check(gb_engine *e)
 #pragma push_macro("ENGINE_STABLE_AGE")
 #undef ENGINE_STABLE_AGE
 #line 1 "csrc/engine/session/lifecycle.c"
-
-
 
 
 
@@ -56087,7 +56582,6 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     link->peer = peer;
     link->features = hello->features & e->features;
     gb_timeline_on_link_opened(e, link);
-    link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
 
@@ -56115,16 +56609,13 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
         engine_plan(e, JOB_TREE, e->now + ENGINE_MS);
     }
     engine_look_at_nat(e);
-    if (link_is_carrier(link)) {
-        reachability_linked(e, link, hello);
-    }
 
     bool is_direct = link->nat.route == LINK_DIRECT;
     if (is_direct && link->is_dialled) {
         peer_proved_diallable(e, peer, link);
     }
-    if (is_direct && (e->has_detector || link_is_carrier(link))) {
-        gb_dial_back_plan(e, link);
+    if (is_direct) {
+        gb_dial_back_start(e, link, hello);
     }
     if (old == NULL) {
         peer->link = link;
@@ -56142,27 +56633,12 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     } else {
         resolve_duplicate__lifecycle(e, link, old);
     }
-
-
-
-    uint64_t interval = e->settings.heartbeat_interval_us;
-    link->heartbeat.turn =
-        (uint8_t)(gb_hash_mix(e->self->name_hash + link->id) % ENGINE_PACE_TURNS);
-    if (gb_slice_compare(engine_name(e), peer_name(e, peer)) > 0) {
-        link->heartbeat.heartbeat_at = e->now + 2 * interval;
-    } else if (old != NULL) {
-        link->heartbeat.heartbeat_at =
-            old->heartbeat.skips > 0 ? old->heartbeat.skip_at : old->heartbeat.heartbeat_at;
-    } else {
-        link->heartbeat.heartbeat_at =
-            engine_after(e, gb_rng_below(&e->rng, interval + 1), interval);
-    }
-    gossip_look_at(link,
-                   earlier(link->heartbeat.heartbeat_at, e->now + e->settings.link_timeout_us));
+    gb_heartbeats_start(e, link, old);
+    gossip_look_at(link, e->now + e->settings.link_timeout_us);
     gossip_look_at(link, link->purpose == PURPOSE_VISIT ? e->now + ENGINE_S / 2 : GB_NO_TIME);
     if (peer->is_visit_due && link->purpose == PURPOSE_VISIT) {
         paper_begin(e, link);
-    } else if (link->heartbeat.peer_hash == gb_map_hash(e->map) ||
+    } else if (hello->map_hash == gb_map_hash(e->map) ||
                GB_PLANTED(GB_PLANTED_KNOWN_ON_CLOSED_LINK)) {
         know_agreed(e, link);
         link->exchange.was_exchanged = true;
@@ -56437,8 +56913,10 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
         link_close(e, link, gb_link_timeout_cause(e));
         return next;
     }
-    next =
-        link->dial.owes_dial_back ? earlier(silent_until, gb_dial_back_due(e, link)) : silent_until;
+    next = silent_until;
+    if (link->dial_back.is_first_dial_delayed) {
+        next = earlier(next, gb_dial_back_first_due(e, link));
+    }
     if (link->duplicate_ping != 0 && e->now >= link->duplicate_at + ENGINE_DUPLICATE_BOUND) {
         link_bye(e, link, GB_CLOSE_TIMED_OUT, GB_OK, "the duplicate link did not answer");
         return GB_NO_TIME;
@@ -56468,19 +56946,7 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
         }
         next = e->now + 500 * ENGINE_MS < next ? e->now + 500 * ENGINE_MS : next;
     }
-    if (link->heartbeat.skips > 0 && e->now >= link->heartbeat.skip_at) {
-        skip_heartbeat(e, link);
-    }
-    if (link->heartbeat.skips > 0) {
-        next = earlier(next, link->heartbeat.skip_at);
-    }
-    if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
-        if (e->now >= link->heartbeat.heartbeat_at) {
-            send_heartbeat(e, link);
-        }
-        next = link->heartbeat.heartbeat_at < next ? link->heartbeat.heartbeat_at : next;
-    }
-    return next;
+    return earlier(next, gb_heartbeats_due(e, link));
 }
 
 static void trim_links__rounds(gb_engine *e)
@@ -63664,6 +64130,269 @@ void gb_engine_join_stored(gb_engine *e, gb_time_us now)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("EARLY_REPORT_TIME")
+#pragma push_macro("NEIGHBOUR_DELAY")
+#pragma push_macro("NON_NEIGHBOUR_DELAY")
+#pragma push_macro("OVERLOAD_DELAY_MAX")
+#pragma push_macro("PAUSE_MAX_S")
+#pragma push_macro("PAUSE_MIN_S")
+#pragma push_macro("POSTPONEMENT")
+#undef EARLY_REPORT_TIME
+#undef NEIGHBOUR_DELAY
+#undef NON_NEIGHBOUR_DELAY
+#undef OVERLOAD_DELAY_MAX
+#undef PAUSE_MAX_S
+#undef PAUSE_MIN_S
+#undef POSTPONEMENT
+#line 1 "csrc/engine/traversal/dial_back.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define EARLY_REPORT_TIME ENGINE_S
+
+#define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
+
+
+#define NON_NEIGHBOUR_DELAY (3500 * ENGINE_MS)
+
+#define OVERLOAD_DELAY_MAX (30 * ENGINE_S)
+#define POSTPONEMENT ENGINE_S
+
+#define PAUSE_MIN_S 2u
+#define PAUSE_MAX_S 300u
+
+
+
+static bool is_translated__dial_back(const gb_address *addresses, uint8_t count, gb_slice observed)
+{
+    for (uint8_t i = 0; i < count; i++) {
+        if (!host_is_numeric(addresses[i].host) || gb_slice_equal(addresses[i].host, observed)) {
+            return false;
+        }
+    }
+    return observed.len > 0;
+}
+
+static bool is_peer_translated__dial_back(const gb_engine *e, const gb_link__link *link)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, link->peer, &memory, &addresses);
+    return is_translated__dial_back(addresses, count, link_observed_host(link));
+}
+
+static bool is_overloaded__dial_back(const gb_engine *e, const gb_link__link *link)
+{
+    return overload_defers_work(e) && e->now < link->established_at + OVERLOAD_DELAY_MAX;
+}
+
+
+static void dial__dial_back(gb_engine *e, const gb_peer__peer *peer)
+{
+    probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+}
+
+
+
+static bool needs_dial__dial_back(const gb_peer__peer *peer)
+{
+    return !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
+}
+
+static void plan_first_dial__dial_back(gb_engine *e, gb_link__link *link)
+{
+
+
+    if (e->rings.is_mesh || link->is_dialled ||
+        (link_is_carrier(link) && is_peer_translated__dial_back(e, link))) {
+        dial__dial_back(e, link->peer);
+    } else {
+        link->dial_back.is_first_dial_delayed = true;
+        gossip_look_at(link, e->now + NEIGHBOUR_DELAY);
+    }
+}
+
+gb_time_us gb_dial_back_first_due(gb_engine *e, gb_link__link *link)
+{
+    GB_ASSERT(link->dial_back.is_first_dial_delayed);
+    const gb_peer__peer *peer = link->peer;
+    if (e->now < link->established_at + NEIGHBOUR_DELAY) {
+        return link->established_at + NEIGHBOUR_DELAY;
+    }
+    if (!peer->is_wanted && e->now < link->established_at + NON_NEIGHBOUR_DELAY) {
+        return link->established_at + NON_NEIGHBOUR_DELAY;
+    }
+    if (is_overloaded__dial_back(e, link)) {
+        return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
+    }
+    link->dial_back.is_first_dial_delayed = false;
+    if (needs_dial__dial_back(peer) && peer->status != GB_STATUS_LEFT && !engine_is_leaving(e)) {
+        dial__dial_back(e, peer);
+    }
+    return GB_NO_TIME;
+}
+
+
+
+static bool may_follow__dial_back(gb_dial_back_state from, gb_dial_back_state to)
+{
+    switch (to) {
+    case DIAL_BACK_OFF:
+    case DIAL_BACK_WAITING:
+        return from != DIAL_BACK_OFF;
+    case DIAL_BACK_FIRST:
+        return from == DIAL_BACK_OFF;
+    case DIAL_BACK_REDIALLING:
+        return from == DIAL_BACK_WAITING;
+    }
+    return false;
+}
+
+static void enter__dial_back(gb_link__link *link, gb_dial_back_state state, gb_time_us until)
+{
+    GB_ASSERT(may_follow__dial_back(link->dial_back.state, state));
+    link->dial_back.state = state;
+    link->dial_back.due_at = until;
+}
+
+
+static void report__dial_back(gb_engine *e, gb_link__link *link, bool has_failed)
+{
+    if (link->dial_back.has_reported_failure == has_failed) {
+        return;
+    }
+    link->dial_back.has_reported_failure = has_failed;
+    const gb_dial_back message = {.has_failed = has_failed,
+                                  .is_relay = e->nat.may_relay,
+                                  .observed = link_observed_host(link)};
+    (void)link_encoded(e, link, gb_dial_back_encode(&link->out, &message));
+}
+
+static void report_if_translated__dial_back(gb_engine *e, gb_link__link *link)
+{
+    if (is_peer_translated__dial_back(e, link)) {
+        report__dial_back(e, link, true);
+    }
+}
+
+
+static bool is_failure_doubtful__dial_back(const gb_engine *e, const gb_link__link *link)
+{
+    const gb_link_dial_back *d = &link->dial_back;
+    return !d->has_reported_failure && (d->is_first_dial_delayed || is_overloaded__dial_back(e, link));
+}
+
+
+static void advance__dial_back(gb_engine *e, gb_link__link *link)
+{
+    gb_link_dial_back *d = &link->dial_back;
+    gb_time_us dial_ends_at = e->now + e->settings.dial_timeout_us + ENGINE_S / 2;
+    if (link->peer->is_diallable) {
+        report__dial_back(e, link, false);
+        enter__dial_back(link, DIAL_BACK_OFF, GB_NO_TIME);
+    } else if (d->state == DIAL_BACK_FIRST) {
+        report_if_translated__dial_back(e, link);
+        enter__dial_back(link, DIAL_BACK_WAITING, dial_ends_at);
+    } else if (is_failure_doubtful__dial_back(e, link)) {
+        enter__dial_back(link, DIAL_BACK_WAITING, e->now + POSTPONEMENT);
+    } else if (d->state == DIAL_BACK_WAITING) {
+        report_if_translated__dial_back(e, link);
+        dial__dial_back(e, link->peer);
+        enter__dial_back(link, DIAL_BACK_REDIALLING, dial_ends_at);
+    } else {
+        report__dial_back(e, link, true);
+        enter__dial_back(link, DIAL_BACK_WAITING, e->now + d->pause_s * ENGINE_S);
+        d->pause_s = (uint16_t)earlier(2 * (uint64_t)d->pause_s, PAUSE_MAX_S);
+    }
+}
+
+gb_time_us gb_dial_backs_due(gb_engine *e)
+{
+    gb_time_us next = GB_NO_TIME;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link->dial_back.state == DIAL_BACK_OFF || !link_is_member(link)) {
+            continue;
+        }
+        if (e->now >= link->dial_back.due_at) {
+            advance__dial_back(e, link);
+        }
+        next = earlier(next, link->dial_back.due_at);
+    }
+    return next;
+}
+
+
+
+static void plan_report__dial_back(gb_engine *e, gb_link__link *link)
+{
+    enter__dial_back(link, DIAL_BACK_FIRST, e->now + EARLY_REPORT_TIME);
+    link->dial_back.pause_s = PAUSE_MIN_S;
+    engine_plan(e, JOB_NAT, link->dial_back.due_at);
+}
+
+
+static void await_report__dial_back(const gb_engine *e, gb_link__link *link, const gb_hello *hello)
+{
+    if (is_translated__dial_back(e->addresses, e->address_count, hello->observed.host)) {
+        link->nat.kept_until = e->now + 3 * EARLY_REPORT_TIME;
+    }
+}
+
+void gb_dial_back_start(gb_engine *e, gb_link__link *link, const gb_hello *hello)
+{
+    bool has_reports = link_is_carrier(link);
+    if (has_reports && link->is_dialled) {
+        await_report__dial_back(e, link, hello);
+    } else if (has_reports && !link->peer->is_diallable) {
+        plan_report__dial_back(e, link);
+    }
+    if ((has_reports || e->has_detector) && needs_dial__dial_back(link->peer)) {
+        plan_first_dial__dial_back(e, link);
+    }
+}
+
+void gb_dial_back_check(const gb_link__link *link)
+{
+    const gb_link_dial_back *d = &link->dial_back;
+    if (d->state == DIAL_BACK_OFF) {
+        GB_ASSERT(!d->has_reported_failure);
+        return;
+    }
+    GB_ASSERT(!link->is_dialled && link->nat.route == LINK_DIRECT);
+    GB_ASSERT(d->due_at != GB_NO_TIME);
+    GB_ASSERT(d->has_reported_failure || d->pause_s == PAUSE_MIN_S);
+}
+#pragma pop_macro("EARLY_REPORT_TIME")
+#pragma pop_macro("NEIGHBOUR_DELAY")
+#pragma pop_macro("NON_NEIGHBOUR_DELAY")
+#pragma pop_macro("OVERLOAD_DELAY_MAX")
+#pragma pop_macro("PAUSE_MAX_S")
+#pragma pop_macro("PAUSE_MIN_S")
+#pragma pop_macro("POSTPONEMENT")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/engine/traversal/punch.c"
 
 
@@ -63814,27 +64543,15 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("FIRST_CHECK")
 #pragma push_macro("FIRST_HOME_PAUSE")
 #pragma push_macro("HOMELESS_MAX")
-#pragma push_macro("NEIGHBOUR_DELAY")
-#pragma push_macro("OVERLOAD_DELAY_MAX")
 #pragma push_macro("PUBLISH_PAUSE")
-#pragma push_macro("RETRY_PAUSE_MAX")
 #pragma push_macro("SECOND_HOME_PAUSE")
-#pragma push_macro("STRANGER_DELAY")
-#undef FIRST_CHECK
 #undef FIRST_HOME_PAUSE
 #undef HOMELESS_MAX
-#undef NEIGHBOUR_DELAY
-#undef OVERLOAD_DELAY_MAX
 #undef PUBLISH_PAUSE
-#undef RETRY_PAUSE_MAX
 #undef SECOND_HOME_PAUSE
-#undef STRANGER_DELAY
 #line 1 "csrc/engine/traversal/reachability.c"
-
-
 
 
 
@@ -63846,17 +64563,6 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 
 #include <string.h>
 
-
-
-#define FIRST_CHECK ENGINE_S
-
-#define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
-
-
-#define STRANGER_DELAY (3500 * ENGINE_MS)
-
-#define OVERLOAD_DELAY_MAX (30 * ENGINE_S)
-#define RETRY_PAUSE_MAX (300 * ENGINE_S)
 
 #define HOMELESS_MAX (60 * ENGINE_S)
 
@@ -63908,133 +64614,6 @@ static gb_err publish__reachability(gb_engine *e, gb_link__link *const *homes, u
 static bool is_hidden__reachability(const gb_engine *e)
 {
     return peer_at(e, e->self->slot)->is_behind_nat;
-}
-
-
-
-
-
-static bool is_translated__reachability(const gb_address *addresses, uint8_t count, gb_slice observed)
-{
-    for (uint8_t i = 0; i < count; i++) {
-        if (!host_is_numeric(addresses[i].host) || gb_slice_equal(addresses[i].host, observed)) {
-            return false;
-        }
-    }
-    return observed.len > 0;
-}
-
-static bool is_caller_translated__reachability(const gb_engine *e, const gb_link__link *link)
-{
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, link->peer, &memory, &addresses);
-    return is_translated__reachability(addresses, count, link_observed_host(link));
-}
-
-static bool is_unproved__reachability(const gb_peer__peer *peer)
-{
-    return !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
-}
-
-void gb_dial_back_plan(gb_engine *e, gb_link__link *link)
-{
-    const gb_peer__peer *peer = link->peer;
-    if (!is_unproved__reachability(peer)) {
-        return;
-    }
-
-
-    if (e->rings.is_mesh || link->is_dialled ||
-        (link_is_carrier(link) && is_caller_translated__reachability(e, link))) {
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
-    } else {
-        link->dial.owes_dial_back = true;
-        gossip_look_at(link, e->now + NEIGHBOUR_DELAY);
-    }
-}
-
-static bool is_postponed__reachability(const gb_engine *e, const gb_link__link *link)
-{
-    return overload_defers_work(e) && e->now < link->established_at + OVERLOAD_DELAY_MAX;
-}
-
-gb_time_us gb_dial_back_due(gb_engine *e, gb_link__link *link)
-{
-    const gb_peer__peer *peer = link->peer;
-    gb_time_us at = link->established_at + NEIGHBOUR_DELAY;
-    at = e->now < at || peer->is_wanted ? at : link->established_at + STRANGER_DELAY;
-    if (e->now < at) {
-        return at;
-    }
-    if (is_postponed__reachability(e, link)) {
-        return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
-    }
-    link->dial.owes_dial_back = false;
-    if (is_unproved__reachability(peer) && peer->status != GB_STATUS_LEFT && !engine_is_leaving(e)) {
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
-    }
-    return GB_NO_TIME;
-}
-
-static gb_time_us dial_back_time__reachability(const gb_engine *e)
-{
-    return e->settings.dial_timeout_us + ENGINE_S / 2;
-}
-
-static void report__reachability(gb_engine *e, gb_link__link *link, bool has_failed)
-{
-    const gb_dial_back message = {.has_failed = has_failed,
-                                  .is_relay = e->nat.may_relay,
-                                  .observed = link_observed_host(link)};
-    if (link->nat.is_unreachable != has_failed) {
-        link->nat.is_unreachable = has_failed;
-        (void)link_encoded(e, link, gb_dial_back_encode(&link->out, &message));
-    }
-}
-
-
-
-
-static void check_dial_back__reachability(gb_engine *e, gb_link__link *link)
-{
-    const gb_peer__peer *peer = link->peer;
-    if (peer->is_diallable) {
-        report__reachability(e, link, false);
-        link->nat.dial_back_at = 0;
-        return;
-    }
-    uint8_t step = link->nat.dial_back_step;
-
-    if (step > 0 && !link->nat.is_unreachable &&
-        (link->dial.owes_dial_back || is_postponed__reachability(e, link))) {
-        link->nat.dial_back_step = 1;
-        link->nat.dial_back_at = e->now + FIRST_CHECK;
-        return;
-    }
-    link->nat.dial_back_step = step < 21 ? step + 1 : step - 1;
-    if (step >= 2 || is_caller_translated__reachability(e, link)) {
-        report__reachability(e, link, true);
-    }
-    if (step % 2 == 1) {
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
-    }
-    link->nat.dial_back_at =
-        e->now + (step % 2 == 1 || step == 0 ? dial_back_time__reachability(e)
-                                             : earlier(ENGINE_S << (step / 2), RETRY_PAUSE_MAX));
-}
-
-void reachability_linked(gb_engine *e, gb_link__link *link, const gb_hello *hello)
-{
-    if (link->is_dialled) {
-
-        if (is_translated__reachability(e->addresses, e->address_count, hello->observed.host)) {
-            link->nat.kept_until = e->now + 3 * FIRST_CHECK;
-        }
-    } else if (!link->peer->is_diallable) {
-        link->nat.dial_back_at = e->now + FIRST_CHECK;
-        engine_plan(e, JOB_NAT, link->nat.dial_back_at);
-    }
 }
 
 
@@ -64179,28 +64758,12 @@ static gb_time_us keep_homes__reachability(gb_engine *e)
 gb_time_us reachability_due(gb_engine *e)
 {
     gb_time_us next = keep_homes__reachability(e);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (link->nat.dial_back_at == 0 || !link_is_member(link)) {
-            continue;
-        }
-        if (e->now >= link->nat.dial_back_at) {
-            check_dial_back__reachability(e, link);
-        }
-        next = link->nat.dial_back_at == 0 ? next : earlier(next, link->nat.dial_back_at);
-    }
-    return next;
+    return earlier(next, gb_dial_backs_due(e));
 }
-#pragma pop_macro("FIRST_CHECK")
 #pragma pop_macro("FIRST_HOME_PAUSE")
 #pragma pop_macro("HOMELESS_MAX")
-#pragma pop_macro("NEIGHBOUR_DELAY")
-#pragma pop_macro("OVERLOAD_DELAY_MAX")
 #pragma pop_macro("PUBLISH_PAUSE")
-#pragma pop_macro("RETRY_PAUSE_MAX")
 #pragma pop_macro("SECOND_HOME_PAUSE")
-#pragma pop_macro("STRANGER_DELAY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ATTEMPTS_MAX")
