@@ -43,7 +43,8 @@ def add_faults(steps: list[str], choices: random.Random) -> list[str]:
     """Adds failing allocations and damaged frames."""
     result = list(steps)
     for _ in range(4):
-        frame = choices.choice([DELTAS, choices.randrange(FRAME_TYPE_COUNT)]) + FRAME_TYPE_COUNT * choices.randrange(256 // FRAME_TYPE_COUNT)
+        frame = choices.choice([DELTAS, choices.randrange(FRAME_TYPE_COUNT)])
+        frame += FRAME_TYPE_COUNT * choices.randrange(256 // FRAME_TYPE_COUNT)
         for letter, argument in (("M", choices.randrange(40)), ("F", frame)):
             result.insert(choices.randrange(len(result)), f"{letter}{choices.randrange(3)},{argument},{choices.randrange(256)}")
     return result

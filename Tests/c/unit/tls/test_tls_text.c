@@ -250,7 +250,7 @@ GB_TEST(tls_text, a_role_in_a_comment_does_not_give_write_access)
 GB_TEST(tls_text, a_client_ignores_all_that_follows_its_first_token)
 {
     static const char *const rests[] = {
-        " admin", " read:nothing", "\nold", "\n// rotated", "\n" HEX " read-only",
+        " admin", " read:nothing", "\nold", "\n// rotated", ("\n" HEX " read-only"),
     };
     for (size_t i = 0; i < sizeof rests / sizeof rests[0]; i++) {
         expect_true(is_token(t, HEX, rests[i], GB_TOKENS_OF_CLIENT));
