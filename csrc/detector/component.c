@@ -222,8 +222,10 @@ static void search_component(gb_detector *d)
 
 static void set_neighbour(const gb_detector *d, gb_fd_member *m, bool is_neighbour)
 {
-    m->neighbour_since = m->is_neighbour ? m->neighbour_since : d->now;
-    m->awaited_since = is_neighbour && !m->is_neighbour ? d->host_time : m->awaited_since;
+    if (is_neighbour && !m->is_neighbour) {
+        m->neighbour_since = gb_fd_is_linked(m) ? m->neighbour_since : d->now;
+        m->awaited_since = d->host_time;
+    }
     m->is_neighbour = is_neighbour;
 }
 
@@ -240,6 +242,17 @@ static void look_up_observers(const gb_detector *d, gb_fd_member *m)
         group = gb_fd_observers(d, m);
     }
     m->is_observed = gb_fd_contains(group.members, group.count, d->self);
+}
+
+/* Rounds that had another reason must not delay the first one that confirms a doubt. */
+static void note_doubt(gb_fd_member *m)
+{
+    bool is_in_doubt = m->state != GB_FD_ALIVE || !m->is_in_component;
+    bool was_doubted = m->is_doubted;
+    m->is_doubted = is_in_doubt && m->is_observed && m->own_reason == 0;
+    if (m->is_doubted && !was_doubted) {
+        gb_fd_shorten_backoff(m);
+    }
 }
 
 void gb_fd_find_component(gb_detector *d)
@@ -264,5 +277,6 @@ void gb_fd_find_component(gb_detector *d)
         } else {
             look_up_observers(d, m);
         }
+        note_doubt(m);
     }
 }

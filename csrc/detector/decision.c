@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* decision.c: decides whether a member is alive, suspect or dead.
  *
- * PhiAccrualDetector+Decision.swift describes the usual cases, and has the same rules. This file
- * differs on purpose in three: it has no local health, so observers always make a final probe, and
- * a reprieve lasts while the link is heard. It also tests the proof of a crash apart from `decide`,
- * which runs only in a tick. */
+ * PhiAccrualDetector+Decision.swift describes the usual cases, and has the same rules. Section 8.2
+ * of docs/internals/ALGORITHM.md lists the differences. The main one is that this detector has no
+ * local health, so observers always make a final probe. It also tests the proof of a crash apart
+ * from `decide`, which runs only in a tick. */
 #include "detector/state.h"
 
 #include "platform/assert.h"
@@ -22,6 +22,7 @@ typedef struct gb_fd_suspect {
     gb_fd_suspicion suspicion;
     gb_fd_group observers;
     uint32_t votes;
+    gb_time_us majority_since; /* a sign of life starts it again */
 } gb_fd_suspect;
 
 /* ---- The rules of a death -------------------------------------------------------------------- */
@@ -83,7 +84,7 @@ static gb_time_us end_of_refutation_time(const gb_detector *d, const gb_fd_suspe
     uint64_t least = d->options.suspicion_min_us * 3 / 4;
     /* The reports and the refutation each cross several links, which may have to retransmit. */
     uint64_t travel_time = 8 * smaller(d->slow_trip_us, d->options.suspicion_max_us / 8);
-    return s->suspicion.majority_since + larger(least, travel_time);
+    return s->majority_since + larger(least, travel_time);
 }
 
 /* Fresh reports arrive one by one, because each observer first waits for its own probes. Those
@@ -124,7 +125,7 @@ static bool needs_final_probe(const gb_detector *d, const gb_fd_suspect *s)
  * at the deadline. */
 static bool is_final_probe_due(const gb_detector *d, const gb_fd_suspect *s, gb_time_us deadline)
 {
-    bool has_failed = s->suspicion.final_probe_failed_at >= s->suspicion.majority_since;
+    bool has_failed = s->suspicion.final_probe_failed_at >= s->majority_since;
     uint64_t duration = has_failed ? 0 : gb_fd_dial_timeout(d, s->member, GB_FD_FINAL_PROBE);
     return d->now + duration >= deadline;
 }
@@ -171,12 +172,10 @@ static gb_fd_suspect examine(const gb_detector *d, gb_fd_member *m)
     GB_ASSERT(m->state == GB_FD_SUSPECT);
     gb_fd_suspect s = {.member = m, .observers = gb_fd_observers(d, m)};
     s.votes = gb_fd_count_votes(d, m, &s.observers, 0);
-    if (!is_majority(s.votes, &s.observers)) {
-        m->suspicion.majority_since = 0;
-    } else if (m->suspicion.majority_since == 0) {
-        m->suspicion.majority_since = d->now;
-    }
     s.suspicion = m->suspicion;
+    /* A member that has returned from death may still have votes from before. */
+    s.majority_since = larger(gb_fd_update_votes(d, m, &s.observers), s.suspicion.since);
+    s.majority_since = larger(s.majority_since, m->heard_at);
     return s;
 }
 

@@ -147,8 +147,8 @@ static void collect_evidence(gb_detector *d)
         if (m->round.cause != GB_FD_NO_ROUND) {
             gb_fd_end_overdue_round(d, m);
         }
-        /* Reports begin and cease to count when their authors come and go. */
-        if (m->reports != NULL || m->state == GB_FD_SUSPECT) {
+        /* Reports cease to count when their authors die or leave. */
+        if (m->state == GB_FD_SUSPECT) {
             gb_fd_review(d, m);
         }
     }
@@ -174,6 +174,10 @@ static void review_together(gb_detector *d)
             gb_fd_review_with_observers(d, m);
         }
         gb_fd_probe_if_needed(d, m);
+        /* Reports count again when their authors return. */
+        if (m->state == GB_FD_ALIVE && m->reports != NULL) {
+            gb_fd_review(d, m);
+        }
     }
 }
 
@@ -195,6 +199,7 @@ static void note_forgotten_elsewhere(gb_detector *d, gb_fd_member *m, uint64_t i
     if (gb_fd_is_live(m) && !gb_fd_is_linked(m) && m->incarnation <= incarnation) {
         m->is_forgotten_elsewhere = true;
         d->is_component_stale = true;
+        gb_fd_confirm_at_once(d, m);
     }
 }
 

@@ -134,8 +134,9 @@ static void offer_observers(gb_detector *d, const gb_fd_member *m)
     bool is_deciding = m->state == GB_FD_ALIVE || m->round.cause == GB_FD_FINAL_PROBE;
     bool asks_all = is_observer && is_deciding && !m->is_diallable;
     uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->helper_count + d->options.helper_count;
-    /* A helper without a link must be dialled first, and a first round has no time for that. */
-    bool may_dial = asks_all || (is_observer && gb_fd_is_repeated(m->round.cause));
+    /* A helper without a link must be dialled first, and only a patient round has time for that. */
+    bool has_time = (is_observer || m->own_reason != 0) && gb_fd_is_patient(m, m->round.cause);
+    bool may_dial = asks_all || has_time;
     gb_fd_group group = gb_fd_live_neighbours(d, m);
     uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX); /* varies the choice */
     for (uint32_t i = 0; i < group.count; i++) {

@@ -38,6 +38,7 @@ static void begin_generation(gb_detector *d, gb_fd_member *m, const gb_event *ev
     m->heard_at = d->now;
     m->awaited_since = d->host_time;
     m->answered_at = 0;
+    m->backoff_us = 0;
     m->backoff_until = 0;
     d->is_component_stale = true;
 }
@@ -52,9 +53,14 @@ static void accept_refutation(gb_detector *d, gb_fd_member *m, uint64_t incarnat
     m->incarnation = incarnation;
     d->counts.revivals += m->state == GB_FD_DEAD ? 1 : 0;
     gb_fd_declare(d, m, GB_FD_ALIVE);
-    gb_fd_accept_sign_of_life(d, m);
+    /* A hang-up may be newer than the refutation, so its round goes on. */
+    if (m->link.state != GB_FD_LINK_HUNG_UP) {
+        gb_fd_cancel_round(d, m);
+    }
+    gb_fd_end_silence(d, m);
     /* If the member answers others but not this node, reports and refutations would otherwise
      * alternate at network speed. */
+    m->backoff_us = GB_FD_BACKOFF_MIN_US;
     m->backoff_until = d->now + GB_FD_BACKOFF_MIN_US;
     d->is_component_stale = true;
 }

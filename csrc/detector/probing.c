@@ -4,8 +4,8 @@
 
 /* A suspect that has recovered is found within this time, even if it has no link. */
 #define BACKOFF_MAX_US (10 * GB_FD_S)
-/* A peer that has dialled this node is dialled back after this time, once its own start is over. */
-#define VERIFY_FIRST_US (200 * GB_FD_MS)
+/* In a mesh the engine dials a peer back at once. This dial follows if that one has timed out. */
+#define VERIFY_FIRST_US (500 * GB_FD_MS)
 /* On rings the engine delays its own dial back, which usually makes this one unnecessary. */
 #define VERIFY_FIRST_ON_RINGS_US (4 * GB_FD_S)
 /* A peer behind NAT never answers, so the attempts become rare. */
@@ -28,6 +28,24 @@ static void end_round(gb_detector *d, gb_fd_member *m)
     m->backoff_until = d->now + m->backoff_us;
 }
 
+/* Each dial and each helper may answer, but only the first answer lengthens the pause. */
+static void end_running_round(gb_detector *d, gb_fd_member *m)
+{
+    if (m->round.cause != GB_FD_NO_ROUND) {
+        end_round(d, m);
+    }
+}
+
+/* There is a new reason for doubt, so the next round comes no later than the shortest pause after
+ * the last one. */
+void gb_fd_shorten_backoff(gb_fd_member *m)
+{
+    if (m->backoff_us > GB_FD_BACKOFF_MIN_US) {
+        m->backoff_until -= smaller(m->backoff_us - GB_FD_BACKOFF_MIN_US, m->backoff_until);
+        m->backoff_us = GB_FD_BACKOFF_MIN_US;
+    }
+}
+
 /* ---- When to probe --------------------------------------------------------------------------- */
 
 /* Bytes that have just arrived say as much as an answer would. If the member cannot be dialled, a
@@ -38,18 +56,23 @@ static bool link_shows_life(const gb_detector *d, const gb_fd_member *m)
     return was_just_heard || !m->is_diallable;
 }
 
-/* An observer does not repeat the reports of others. It probes each member that is in doubt, and
- * reports it only if that fails too. That includes the dead, because the first reporters may leave.
- */
-static bool confirm_doubt(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+static bool is_doubt_open(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
 {
-    if (!m->is_observed || !is_backoff_over(m, time)) {
+    if (!is_backoff_over(m, time)) {
         return false;
     }
     if (gb_fd_is_linked(m)) {
         return m->state == GB_FD_SUSPECT && !link_shows_life(d, m);
     }
     return m->state != GB_FD_ALIVE || !m->is_in_component || m->is_forgotten_elsewhere;
+}
+
+/* An observer does not repeat the reports of others. It probes each member that is in doubt, and
+ * reports it only if that fails too. That includes the dead, because the first reporters may leave.
+ */
+static bool confirm_doubt(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    return m->is_observed && is_doubt_open(d, m, time);
 }
 
 /* A suspect may recover without having a link to this node, so its reporter keeps probing it. The
@@ -105,6 +128,14 @@ void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m)
     }
 }
 
+/* Confirming a doubt now, and not at the next tick, shortens every detection. */
+void gb_fd_confirm_at_once(gb_detector *d, gb_fd_member *m)
+{
+    if (m->round.cause == GB_FD_NO_ROUND && m->own_reason == 0 && is_doubt_open(d, m, d->now)) {
+        gb_fd_start_round(d, m, GB_FD_DOUBT);
+    }
+}
+
 /* A timeout adds nothing to a running round, or to a report. After a hang-up, only new dials can
  * show a crash. */
 void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up)
@@ -116,8 +147,10 @@ void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_
     if (has_hung_up || (m->round.cause == GB_FD_NO_ROUND && m->own_reason == 0)) {
         gb_fd_start_round(d, m, GB_FD_LINK_LOST);
     }
-    /* The link may have been all that spoke against a proof of a crash. */
-    gb_fd_review(d, m);
+    if (has_hung_up && m->state == GB_FD_SUSPECT) {
+        /* The link may have been all that spoke against a proof of a crash. */
+        gb_fd_review(d, m);
+    }
 }
 
 void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m)
@@ -173,9 +206,7 @@ static void note_answer(gb_detector *d, gb_fd_member *m)
     d->counts.probes_answered++;
     d->is_component_stale = d->is_component_stale || !m->is_in_component;
     m->answered_at = d->now;
-    if (m->round.cause != GB_FD_NO_ROUND) {
-        end_round(d, m);
-    }
+    end_running_round(d, m);
     gb_fd_accept_sign_of_life(d, m);
 }
 
@@ -197,7 +228,7 @@ static void note_dial_result(gb_detector *d, gb_fd_member *m, const gb_event *ev
         m->answer_us = event->duration_us;
         note_answer(d, m);
     } else if (is_superseded(m, event)) {
-        end_round(d, m);
+        end_running_round(d, m);
         gb_fd_declare(d, m, GB_FD_DEAD);
     } else if (is_refused && refusal_shows_crash(d, m)) {
         end_round(d, m);
@@ -270,6 +301,10 @@ void gb_fd_note_failed_round(gb_detector *d, gb_fd_member *m)
     case GB_FD_FINAL_PROBE:
         if (m->state == GB_FD_SUSPECT) {
             m->suspicion.final_probe_failed_at = d->now;
+        }
+        /* Other nodes may still need this vote for their majority. */
+        if (m->is_observed) {
+            gb_fd_report_member(d, m, GB_ACCUSE_UNREACHABLE);
         }
         break;
     case GB_FD_RECOVERY:

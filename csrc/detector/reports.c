@@ -4,6 +4,7 @@
 #include "detector/state.h"
 
 #include "platform/alloc.h"
+#include "platform/assert.h"
 
 /* A report may arrive before the members that it names. This many such names are kept. */
 #define UNKNOWN_MAX 4096
@@ -23,6 +24,26 @@ static gb_fd_report *find_report(const gb_fd_member *m, const gb_fd_member *by)
         r = r->next;
     }
     return r;
+}
+
+/* A report counts while its author is live, and its target has not refuted it or restarted. */
+static bool counts(const gb_fd_member *m, const gb_fd_report *r)
+{
+    return r->generation == m->generation && r->incarnation >= m->incarnation &&
+           gb_fd_is_live(r->by) && r->by_generation == r->by->generation;
+}
+
+static bool says_the_same(const gb_fd_report *r, const gb_event *event)
+{
+    return r->generation == event->generation && r->incarnation == event->incarnation &&
+           r->reason == event->reason;
+}
+
+/* A reporter publishes its report again with its verdict, which is no new reason for doubt. */
+static bool is_stored(const gb_detector *d, const gb_fd_member *m, const gb_event *event)
+{
+    const gb_fd_report *r = m != NULL ? find_report(m, gb_fd_find(d, event->accuser)) : NULL;
+    return r != NULL && says_the_same(r, event);
 }
 
 /* Returns the target of the report, or NULL if the report was dropped. */
@@ -46,7 +67,10 @@ static gb_fd_member *store_report(gb_detector *d, const gb_event *event)
         by->reports_made++;
         d->report_count++;
     }
-    if (r->generation != event->generation || r->incarnation != event->incarnation) {
+    if (!counts(m, r)) {
+        r->vote_since = 0;
+    }
+    if (!says_the_same(r, event)) {
         r->arrived_at = d->now;
     }
     r->by_generation = event->accuser_generation;
@@ -56,13 +80,6 @@ static gb_fd_member *store_report(gb_detector *d, const gb_event *event)
     gb_fd_doubt_detours(d, by);
     d->is_component_stale = true;
     return m;
-}
-
-/* A report counts while its author is live, and its target has not refuted it or restarted. */
-static bool counts(const gb_fd_member *m, const gb_fd_report *r)
-{
-    return r->generation == m->generation && r->incarnation >= m->incarnation &&
-           gb_fd_is_live(r->by) && r->by_generation == r->by->generation;
 }
 
 bool gb_fd_report_drop(gb_detector *d, gb_fd_member *m, const gb_fd_member *by)
@@ -117,6 +134,39 @@ uint32_t gb_fd_count_votes(const gb_detector *d, const gb_fd_member *m, const gb
     return count;
 }
 
+/* The times of a member's votes, earliest first. */
+typedef struct vote_times {
+    gb_time_us times[GB_FD_MESH_MAX];
+    uint32_t count;
+} vote_times;
+
+static void update_vote(const gb_detector *d, bool is_vote, gb_time_us *since, vote_times *votes)
+{
+    if (!is_vote) {
+        *since = 0;
+        return;
+    }
+    *since = *since != 0 ? *since : d->now;
+    GB_ASSERT(votes->count < GB_FD_MESH_MAX);
+    uint32_t at = votes->count++;
+    for (; at > 0 && votes->times[at - 1] > *since; at--) {
+        votes->times[at] = votes->times[at - 1];
+    }
+    votes->times[at] = *since;
+}
+
+gb_time_us gb_fd_update_votes(const gb_detector *d, gb_fd_member *m, const gb_fd_group *observers)
+{
+    vote_times votes = {.count = 0};
+    for (gb_fd_report *r = m->reports; r != NULL; r = r->next) {
+        bool is_observer = gb_fd_contains(observers->members, observers->count, r->by);
+        update_vote(d, is_observer && r->by != d->self && counts(m, r), &r->vote_since, &votes);
+    }
+    bool is_observer = gb_fd_contains(observers->members, observers->count, d->self);
+    update_vote(d, is_observer && m->own_reason != 0, &m->own_vote_since, &votes);
+    return votes.count * 2 > observers->count ? votes.times[observers->count / 2] : 0;
+}
+
 /* ---- This node's reports --------------------------------------------------------------------- */
 
 /* A report that exists already changes only to a crash report, which says more. */
@@ -135,6 +185,7 @@ void gb_fd_retract(gb_detector *d, gb_fd_member *m)
 {
     if (m->own_reason != 0) {
         m->own_reason = 0;
+        m->own_vote_since = 0;
         d->is_component_stale = true;
         gb_fd_owe(d, m, GB_FD_OWES_RETRACT);
     }
@@ -163,11 +214,15 @@ void gb_fd_note_report(gb_detector *d, const gb_event *event)
         }
         return;
     }
+    bool is_new = !is_stored(d, m, event);
     m = store_report(d, event);
-    if (m != NULL) {
-        /* There is a new reason for doubt, so the next round comes soon. */
-        m->backoff_until = smaller(m->backoff_until, d->now + GB_FD_BACKOFF_MIN_US);
-        gb_fd_review(d, m);
+    if (m == NULL) {
+        return;
+    }
+    gb_fd_review(d, m);
+    if (is_new && m->state == GB_FD_SUSPECT && m->is_neighbour) {
+        gb_fd_shorten_backoff(m);
+        gb_fd_confirm_at_once(d, m);
     }
 }
 

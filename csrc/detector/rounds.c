@@ -19,20 +19,20 @@ static bool is_urgent(gb_fd_cause cause)
     return cause == GB_FD_SILENCE || cause == GB_FD_LINK_LOST;
 }
 
-/* These rounds follow a report, so they have time for a retransmission or a distant helper. */
-bool gb_fd_is_repeated(gb_fd_cause cause)
+/* These rounds have time for a retransmission or a distant helper. A neighbour without a link
+ * cannot be pinged, so it gets that time for its handshake. */
+bool gb_fd_is_patient(const gb_fd_member *m, gb_fd_cause cause)
 {
-    return cause == GB_FD_RECOVERY || cause == GB_FD_FINAL_PROBE;
+    bool is_overdue = cause == GB_FD_DOUBT && m->state == GB_FD_ALIVE && m->is_in_component &&
+                      !m->is_forgotten_elsewhere;
+    return is_overdue || cause == GB_FD_RECOVERY || cause == GB_FD_FINAL_PROBE;
 }
 
 /* A dial may take twice as long as the member's last answer, if that is more than ProbeTimeout.
  * Otherwise distant members would report each other for ever. */
 uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause)
 {
-    /* A neighbour without a link cannot be pinged, so it needs time for its handshake. */
-    bool is_overdue = cause == GB_FD_DOUBT && m->state == GB_FD_ALIVE && m->is_in_component;
-    uint64_t least =
-        d->probe_us * (gb_fd_is_repeated(cause) || is_overdue ? PATIENT_DIAL_FACTOR : 1);
+    uint64_t least = d->probe_us * (gb_fd_is_patient(m, cause) ? PATIENT_DIAL_FACTOR : 1);
     return larger(least, 2 * smaller(m->answer_us, ADAPTED_TIMEOUT_MAX_US / 2));
 }
 

@@ -53,7 +53,8 @@ bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m, gb_time_us ti
     uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
     uint64_t linking_time = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
     uint64_t patience = (allowed << m->patience) * (m->is_diallable ? 1 : UNDIALLABLE_PATIENCE);
-    return time - m->neighbour_since > linking_time && time - m->heard_at > patience;
+    bool is_linking = m->neighbour_since != 0 && time - m->neighbour_since <= linking_time;
+    return !is_linking && time - m->heard_at > patience;
 }
 
 /* The member runs, but this node cannot reach it. Probing it less often saves failing dials. */
@@ -62,25 +63,31 @@ void gb_fd_grow_patience(gb_fd_member *m)
     m->patience = (uint8_t)smaller(m->patience + 1u, PATIENCE_DOUBLINGS_MAX);
 }
 
-/* Bytes from the member, or an answer to a probe of this node or a helper, outweigh all earlier
- * silence. They end the probe round and this node's report. */
-void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m)
+/* The member has just been running, so its silence begins again and this node's report ends. */
+void gb_fd_end_silence(gb_detector *d, gb_fd_member *m)
 {
     m->heard_at = d->now;
     m->awaited_since = d->host_time;
     m->link.state = gb_fd_is_linked(m) ? GB_FD_LINK_HEARD : GB_FD_LINK_NONE;
     m->link.silent_since = d->now;
     m->link.is_assumed = false;
-    if (m->state == GB_FD_SUSPECT) {
-        m->suspicion.majority_since = 0;
-    } else if (m->state == GB_FD_DEAD) {
+    if (m->state == GB_FD_DEAD) {
         m->is_revival_candidate = true;
     }
     d->is_component_stale = d->is_component_stale || m->is_forgotten_elsewhere;
     m->is_forgotten_elsewhere = false;
-    gb_fd_cancel_round(d, m);
     gb_fd_retract(d, m);
-    gb_fd_review(d, m);
+    if (m->state == GB_FD_SUSPECT) {
+        gb_fd_review(d, m);
+    }
+}
+
+/* Bytes from the member, or an answer to a probe of this node or a helper, outweigh all earlier
+ * silence. They end the probe round and this node's report. */
+void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_cancel_round(d, m);
+    gb_fd_end_silence(d, m);
 }
 
 /* ---- Events on links ------------------------------------------------------------------------- */
@@ -117,8 +124,9 @@ void gb_fd_note_traffic(gb_detector *d, gb_fd_member *m)
 static void note_interval(gb_detector *d, gb_fd_link *link, uint64_t round_trip_us)
 {
     uint64_t interval = d->now - link->heartbeat_at;
-    /* A sixteenth is more than timers jitter, and by default less than a retransmission takes. */
-    if (interval > d->heartbeat_us + d->heartbeat_us / 16) {
+    /* A sixteenth is more than timers jitter, and by default less than a retransmission takes.
+     * A link that fell silent shows that its member stalled, and not that the network is lossy. */
+    if (!link->was_late && interval > d->heartbeat_us + d->heartbeat_us / 16) {
         d->late_heartbeats_until = d->now + LATE_HEARTBEAT_INTERVALS * d->heartbeat_us;
     }
     /* Neither a single stall nor the burst after it is the peer's rhythm. Two late heartbeats in a

@@ -44,6 +44,7 @@ typedef struct gb_fd_report {
     uint64_t generation;
     uint64_t incarnation;
     gb_time_us arrived_at;
+    gb_time_us vote_since; /* see gb_fd_update_votes; 0: it is no vote */
     uint8_t reason;
 } gb_fd_report;
 
@@ -69,7 +70,6 @@ typedef enum gb_fd_state {
 /* What this node knows of a member only while that member is suspect. */
 typedef struct gb_fd_suspicion {
     gb_time_us since;
-    gb_time_us majority_since; /* a sign of life starts it again */
     gb_time_us final_probe_failed_at;
 } gb_fd_suspicion;
 
@@ -139,12 +139,12 @@ struct gb_fd_member {
     };
 
     gb_fd_link link;
-    gb_time_us heard_at;    /* its last sign of life */
-    gb_time_us answered_at; /* its last answer to a probe, while that is recent */
-    uint64_t answer_us;     /* how long a dial takes */
-    gb_time_us neighbour_since;
-    gb_time_us awaited_since; /* the later of that and heard_at, by the host's clock */
-    uint8_t patience;         /* without a link, its allowed silence is doubled this many times */
+    gb_time_us heard_at;        /* its last sign of life */
+    gb_time_us answered_at;     /* its last answer to a probe, while that is recent */
+    uint64_t answer_us;         /* how long a dial takes */
+    gb_time_us neighbour_since; /* when it became a neighbour without having a link */
+    gb_time_us awaited_since;   /* the later of that and heard_at, by the host's clock */
+    uint8_t patience;           /* without a link, its allowed silence is doubled this many times */
 
     gb_fd_round round;
     uint8_t dials_owed;
@@ -152,15 +152,17 @@ struct gb_fd_member {
     uint64_t backoff_us;    /* the pause before a round that no new event calls for */
     gb_time_us backoff_until;
 
-    gb_fd_report *reports; /* against it */
-    uint32_t reports_made; /* by it */
-    uint8_t own_reason;    /* of this node's report; 0: none */
+    gb_time_us own_vote_since; /* as gb_fd_report.vote_since */
+    gb_fd_report *reports;     /* against it */
+    uint32_t reports_made;     /* by it */
+    uint8_t own_reason;        /* of this node's report; 0: none */
 
     bool is_forgotten_elsewhere;       /* see is_sole_observer */
     bool is_on_rings;                  /* valid unless gb_detector.are_rings_stale */
-    bool is_in_component;              /* this and the next two: as of gb_fd_find_component */
+    bool is_in_component;              /* this and the next three: as of gb_fd_find_component */
     bool is_neighbour;                 /* this node is its neighbour among all live members */
     bool is_observed;                  /* this node is its neighbour within the component */
+    bool is_doubted;                   /* this node observes it, and has a doubt to confirm */
     uint32_t positions[GB_RING_COUNT]; /* on the live rings, while the component is searched */
 };
 
@@ -339,6 +341,9 @@ uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_me
 /* Whether `by` has a report on `m` that counts and arrived before `time`. */
 bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time);
 bool gb_fd_is_reported(const gb_fd_member *m);
+/* Notes which reports have begun or ceased to be votes, which are reports that count and come from
+ * `observers`. Returns the time of the vote that completed the majority, or 0 without one. */
+gb_time_us gb_fd_update_votes(const gb_detector *d, gb_fd_member *m, const gb_fd_group *observers);
 /* How many of `group` report `m` for `reason`; 0 stands for any reason. */
 uint32_t gb_fd_count_votes(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *group,
                            uint8_t reason);
@@ -370,6 +375,7 @@ void gb_fd_wake(gb_detector *d);
 
 /* ---- silence.c ------------------------------------------------------------------------------- */
 
+void gb_fd_end_silence(gb_detector *d, gb_fd_member *m);
 void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m);
 void gb_fd_note_bytes(gb_detector *d, gb_fd_member *m);
 void gb_fd_note_traffic(gb_detector *d, gb_fd_member *m);
@@ -384,6 +390,9 @@ void gb_fd_grow_patience(gb_fd_member *m);
 /* ---- probing.c ------------------------------------------------------------------------------- */
 
 void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m);
+/* For a member that this node observes. */
+void gb_fd_confirm_at_once(gb_detector *d, gb_fd_member *m);
+void gb_fd_shorten_backoff(gb_fd_member *m);
 /* Whether a tick at `time` would dial the member, if nothing else changes until then. */
 bool gb_fd_needs_probe_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
 void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up);
@@ -401,7 +410,7 @@ void gb_fd_cancel_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_end_overdue_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_dial(gb_detector *d, gb_fd_member *m, uint8_t count);
 uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause);
-bool gb_fd_is_repeated(gb_fd_cause cause);
+bool gb_fd_is_patient(const gb_fd_member *m, gb_fd_cause cause);
 
 /* ---- helpers.c ------------------------------------------------------------------------------- */
 

@@ -37,6 +37,7 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state)
     }
     if (state == GB_FD_ALIVE) {
         m->doubted_at = d->now;
+        m->backoff_us = 0;
     } else if (state == GB_FD_SUSPECT) {
         m->suspicion = (gb_fd_suspicion){.since = d->now};
         d->counts.suspicions++;
@@ -44,7 +45,6 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state)
         m->is_revival_candidate = false;
         d->counts.deaths++;
     }
-    m->backoff_us = 0;
     d->is_component_stale = true;
     if (was_live != gb_fd_is_live(m)) {
         gb_fd_update_rings(d, m);
