@@ -196,12 +196,12 @@ extension PhiAccrualDetector {
     }
 
     /// Fresh reports arrive one by one, because each observer first waits for its own probes. Those from a healed partition arrive
-    /// together.
+    /// together. A sole observer never gets here, because it is this node and has reported the member itself.
     private func arrivedAtOnce(_ suspect: Suspect, _ majority: Majority) -> Bool {
         // 20 ms by default: far less than a probe takes, and enough for one exchange of a healed link.
         let moment = self.timing.probeTimeout / 15
         let completed = timeOfMajority(majority.votes.map(\.arrivedAt), of: majority.observers)
-        return majority.observers.count > 1 && completed.micros(since: suspect.suspicion.since) < moment
+        return completed.micros(since: suspect.suspicion.since) < moment
     }
 
     /// A suspect reporter may be cut off, and then it cannot retract.

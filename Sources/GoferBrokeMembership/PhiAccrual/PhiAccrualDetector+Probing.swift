@@ -6,7 +6,7 @@ extension PhiAccrualDetector {
     static let shortestBackoff: Microseconds = 1_000_000
     /// A suspect that has recovered is found within this time, even if it has no link.
     private static let longestBackoff: Microseconds = 10_000_000
-    /// A peer that has dialled this node is dialled back after this time, once its own start is over.
+    /// In a mesh the engine dials a peer back at once. This dial follows if that one has timed out.
     private static let firstVerificationPause: Microseconds = 500_000
     /// On rings the engine delays its own dial back, which usually makes this one unnecessary.
     private static let firstVerificationPauseOnRings: Microseconds = 4_000_000
@@ -137,7 +137,7 @@ extension PhiAccrualDetector {
             self.noteAnswer(from: slot, helper: nil)
         case .newerGeneration(let generation):
             guard self.isSuperseded(slot, by: generation) else { return }
-            self.endRound(slot)
+            self.endRunningRound(slot)
             if self.table[slot].isLive {
                 self.declareDead(slot, Death(reason: .superseded))
             }
@@ -166,11 +166,12 @@ extension PhiAccrualDetector {
     private func refusalShowsCrash(_ slot: Slot) -> Bool {
         let record = self.table[slot]
         guard self.settings.isFastCrashDetectionOn, record.isLive, !self.links.contains(slot) else { return false }
+        guard !self.isReported(slot, where: { $0.reporter == .own && $0.reason == .crashed }) else { return false }
         if self.table[detail: slot].hasHungUp, record.isDiallable {
             return true
         }
         let observers = self.liveNeighbours(of: slot)
-        let hasCrashReport = self.isReported(slot) { $0.reason == .crashed && $0.reporter != .own && observers.contains($0.reporter) }
+        let hasCrashReport = self.isReported(slot) { $0.reason == .crashed && observers.contains($0.reporter) }
         return hasCrashReport && observers.contains(.own)
     }
 
@@ -185,7 +186,9 @@ extension PhiAccrualDetector {
         if hasFailedToReach {
             self.health.wasDoubted(now: self.now)
         }
-        self.growPatience(slot)
+        if self.rounds.contains(slot) {
+            self.growPatience(slot)
+        }
         self.noteAnswer(from: slot, helper: helper)
     }
 
@@ -200,7 +203,7 @@ extension PhiAccrualDetector {
         if !self.isInComponent(slot) {
             self.component.isStale = true
         }
-        self.endRound(slot)
+        self.endRunningRound(slot)
         self.acceptSignOfLife(slot)
     }
 
@@ -221,6 +224,10 @@ extension PhiAccrualDetector {
             self.postponeRound(slot, round.cause)
         } else {
             self.endRound(slot)
+            if round.cause == .linkLost, self.table[detail: slot].hasHungUp {
+                // A dying process closes its links before its listener, so the next dial may show the crash.
+                self.table[detail: slot].backoff.until = self.now
+            }
             self.report(slot, reason: round.cause.reason)
         }
     }
@@ -261,6 +268,13 @@ extension PhiAccrualDetector {
         self.rounds[slot] = nil
         let pause = min(max(2 * self.table[detail: slot].backoff.pause, Self.shortestBackoff), Self.longestBackoff)
         self.table[detail: slot].backoff = Backoff(pause: pause, until: self.now.advanced(by: pause))
+    }
+
+    /// Each dial and each helper may answer, but only the first answer lengthens the pause.
+    private mutating func endRunningRound(_ slot: Slot) {
+        if self.rounds.contains(slot) {
+            self.endRound(slot)
+        }
     }
 
     /// There is a new reason for doubt, so the next round comes no later than the shortest pause after the last one.

@@ -51,7 +51,7 @@ extension PhiAccrualDetector {
         self.table[detail: slot].patience = min(2 * self.table[detail: slot].patience, Self.longestPatience)
     }
 
-    /// Whether the member has refuted this node's report or answered a helper since its last heartbeat.
+    /// Whether the member has refuted this node's report or answered a helper since its last bytes.
     func isOutOfReach(_ slot: Slot) -> Bool {
         self.table[detail: slot].patience > 1
     }
@@ -111,22 +111,17 @@ extension PhiAccrualDetector {
     // MARK: - Events on links
 
     mutating func noteLinkOpened(_ slot: Slot) {
-        self.ensureLink(slot)
-        self.table[detail: slot].patience = 1
-        self.acceptSignOfLife(slot)
+        self.noteBytes(slot)
     }
 
     mutating func noteTraffic(_ slot: Slot) {
         let silence = self.silenceAfterTraffic(slot)
-        self.ensureLink(slot)
-        self.acceptSignOfLife(slot)
+        self.noteBytes(slot)
         self.links[slot]?.initialSilence = silence
     }
 
     mutating func noteHeartbeat(_ slot: Slot, roundTrip: Duration?) {
-        self.ensureLink(slot)
-        self.table[detail: slot].patience = 1
-        self.acceptSignOfLife(slot)
+        self.noteBytes(slot)
         if let last = self.links[slot]?.lastHeartbeat {
             self.noteInterval(self.now.micros(since: last), of: slot)
         }
@@ -142,6 +137,12 @@ extension PhiAccrualDetector {
             // A dial takes one round trip to connect, and one for the answer.
             self.table[detail: slot].answerTime = 2 * Self.boundedAnswerTime(roundTrip)
         }
+    }
+
+    private mutating func noteBytes(_ slot: Slot) {
+        self.ensureLink(slot)
+        self.table[detail: slot].patience = 1
+        self.acceptSignOfLife(slot)
     }
 
     private mutating func noteInterval(_ interval: Microseconds, of slot: Slot) {
