@@ -217,6 +217,11 @@ let package = Package(
         ),
         .testTarget(name: "GoferBrokeMembershipTests", dependencies: ["GoferBrokeMembership"], swiftSettings: swiftSettings),
         .testTarget(
+            name: "GoferBrokeDetectorParityTests",
+            dependencies: ["CGoferBroke", "GoferBrokeMembership"],
+            swiftSettings: swiftSettings
+        ),
+        .testTarget(
             name: "GoferBrokeSimulationTests",
             dependencies: [
                 "GoferBroke", "GoferBrokeConfiguration", "GoferBrokeMembership", "GoferBrokeSimulation",
