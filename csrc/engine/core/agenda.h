@@ -19,7 +19,7 @@ typedef enum gb_job {
     JOB_MESH,          /* rings that a mesh could replace become one */
     JOB_VERDICTS,      /* a node without a detector adopts the verdicts of others */
 
-    /* gb_engine_flush runs these, and does not end while one is due. */
+    /* gb_engine_flush runs these, and makes up to ENGINE_FLUSH_PASSES passes while one is due. */
     JOB_CATALOG,
     JOB_ROUND,
     JOB_I_HAVE,        /* the earliest I-HAVE of any link */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* heartbeat_state.h: the states of one link's heartbeats. Only session/heartbeat.c changes them.
  *
- * A heartbeat and its answer show both ends that the other is alive. So only one end sends them:
- * the one with the lesser name, which is the link's leader. */
+ * A heartbeat and its answer show both ends that the other is alive. So normally only one end sends
+ * them: the one with the lesser name, which is the link's leader. */
 #ifndef GB_ENGINE_CORE_HEARTBEAT_STATE_H
 #define GB_ENGINE_CORE_HEARTBEAT_STATE_H
 

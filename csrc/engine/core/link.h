@@ -28,7 +28,7 @@ typedef enum gb_link_state {
     LINK_HELD,       /* HELLO came; whether its name is free is being found out */
     LINK_WELCOMED,   /* WELCOME was sent; it becomes a member with its next frame */
     LINK_OPEN,
-    LINK_CLOSING, /* only the driver's word is awaited */
+    LINK_CLOSING, /* the flush tells the driver and frees it */
 } gb_link_state;
 
 typedef enum gb_link_purpose {

@@ -13,7 +13,7 @@ static bool is_legal(gb_phase from, gb_phase to)
     case PHASE_STOPPED:
         return from == PHASE_LEAVING || from == PHASE_STOPPING;
     default:
-        return to == from + 1;
+        return to == from + 1; /* the enum lists the phases in their order */
     }
 }
 

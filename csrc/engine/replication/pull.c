@@ -27,7 +27,8 @@
 #include "platform/hints.h"
 #include "state/map.h"
 
-/* Without progress, pulls get at most this many further timeouts, whatever else the link does. */
+/* After the latest request or progress, pulls get at most this many further timeouts, unless this
+ * node is overloaded. */
 #define EXTRA_TIMEOUTS_MAX 9u
 
 /* ---- Requesting ------------------------------------------------------------------------------ */

@@ -2,13 +2,14 @@
 /* heartbeat.c: sending, answering and skipping heartbeats. core/heartbeat_state.h has the states.
  *
  * The leader sends a heartbeat in each interval, and the follower answers it. Both report the frame
- * to their failure detector. If the two map hashes differ, the sender starts an exchange.
+ * to their failure detector. If the two map hashes differ, the sender starts an exchange, unless
+ * updates on their way may explain that.
  *
  * To save idle traffic, a heartbeat may offer to skip the next few, and its answer may grant that.
  * pace.c decides how many. Each end then reports an assumed heartbeat to its detector in each
  * interval. An end whose link is no longer calm sends a real heartbeat instead, which ends the
- * skipping. No link is calm for 10 s after the settings have changed, or after the detector has
- * shown doubt about any member (pace_alert).
+ * skipping. No link is calm for 10 s after it has opened, after the settings have changed, or after
+ * the detector has shown doubt about any member (pace_alert).
  *
  *     OFF --> LEADING or FOLLOWING <--> SKIPPING */
 #include "engine/session/heartbeat.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* leave.c: leaving the cluster. core/leave_state.h has the states of each link and member.
+ * gb_engine_leave in commands.c is the entry point.
  *
  * 1. gb_leave_drain: the node withdraws its instances, and finishes its running calls. The drain
  *    ends at gb_leave_begins_at, in last_holder.c.
@@ -39,7 +40,8 @@
 
 /* A dial has this head start before the next member on the ring is dialled too. */
 #define LEAVE_DIAL_PATIENCE (250 * ENGINE_MS)
-/* How long a linked neighbour that does not answer can delay the leave. */
+/* The wait for an answer or a dial once some member has acknowledged. Before that, a silent link is
+ * passed over after this time. */
 #define LEAVE_ANSWER_PATIENCE ENGINE_S
 /* A leave that is older than this has spread through the cluster. */
 #define LEAVE_RECENT (60 * ENGINE_S)
@@ -141,7 +143,7 @@ static bool is_answer_overdue(const gb_engine *e, const gb_link *link)
     return has_asked && e->now >= link->leave.asked_at + LEAVE_ANSWER_PATIENCE;
 }
 
-/* Dials a neighbour that has no link, once. Returns false if the next member should be tried. */
+/* Whether this neighbour is still worth waiting for. Dials it once if it has no link. */
 static bool try_to_reach(gb_engine *e, gb_peer *peer)
 {
     if (peer->link != NULL) {

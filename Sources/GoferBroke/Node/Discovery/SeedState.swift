@@ -59,7 +59,7 @@ struct SeedState {
         return Array((self.seeds + found).prefix(NodeConfiguration.seedCountMax))
     }
 
-    /// Sources that name nobody keep a node from joining, unless it may start a cluster.
+    /// Sources that name nobody keep a node from joining, unless it `isSeed` and so may start a cluster.
     func mayJoin(isSeed: Bool) -> Bool {
         let hasSeeds = !self.seeds.isEmpty || !self.provided.isEmpty || self.hasDiscoveredSeeds
         return hasSeeds || self.discoveries.isEmpty || (isSeed && !self.awaitsLookup)

@@ -10396,6 +10396,7 @@ typedef struct gb_fd_report {
     uint64_t generation;
     uint64_t incarnation;
     gb_time_us arrived_at;
+    gb_time_us vote_since;
     uint8_t reason;
 } gb_fd_report;
 
@@ -10421,7 +10422,6 @@ typedef enum gb_fd_state {
 
 typedef struct gb_fd_suspicion {
     gb_time_us since;
-    gb_time_us majority_since;
     gb_time_us final_probe_failed_at;
 } gb_fd_suspicion;
 
@@ -10504,6 +10504,7 @@ struct gb_fd_member {
     uint64_t backoff_us;
     gb_time_us backoff_until;
 
+    gb_time_us own_vote_since;
     gb_fd_report *reports;
     uint32_t reports_made;
     uint8_t own_reason;
@@ -10513,6 +10514,7 @@ struct gb_fd_member {
     bool is_in_component;
     bool is_neighbour;
     bool is_observed;
+    bool is_doubted;
     uint32_t positions[GB_RING_COUNT];
 };
 
@@ -10692,6 +10694,9 @@ uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_me
 bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time);
 bool gb_fd_is_reported(const gb_fd_member *m);
 
+
+gb_time_us gb_fd_update_votes(const gb_detector *d, gb_fd_member *m, const gb_fd_group *observers);
+
 uint32_t gb_fd_count_votes(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *group,
                            uint8_t reason);
 
@@ -10722,6 +10727,7 @@ void gb_fd_wake(gb_detector *d);
 
 
 
+void gb_fd_end_silence(gb_detector *d, gb_fd_member *m);
 void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m);
 void gb_fd_note_bytes(gb_detector *d, gb_fd_member *m);
 void gb_fd_note_traffic(gb_detector *d, gb_fd_member *m);
@@ -10736,6 +10742,9 @@ void gb_fd_grow_patience(gb_fd_member *m);
 
 
 void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m);
+
+void gb_fd_confirm_at_once(gb_detector *d, gb_fd_member *m);
+void gb_fd_shorten_backoff(gb_fd_member *m);
 
 bool gb_fd_needs_probe_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
 void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up);
@@ -10753,7 +10762,7 @@ void gb_fd_cancel_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_end_overdue_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_dial(gb_detector *d, gb_fd_member *m, uint8_t count);
 uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause);
-bool gb_fd_is_repeated(gb_fd_cause cause);
+bool gb_fd_is_patient(const gb_fd_member *m, gb_fd_cause cause);
 
 
 
@@ -24394,8 +24403,10 @@ static void search_component__component(gb_detector *d)
 
 static void set_neighbour__component(const gb_detector *d, gb_fd_member *m, bool is_neighbour)
 {
-    m->neighbour_since = m->is_neighbour ? m->neighbour_since : d->now;
-    m->awaited_since = is_neighbour && !m->is_neighbour ? d->host_time : m->awaited_since;
+    if (is_neighbour && !m->is_neighbour) {
+        m->neighbour_since = gb_fd_is_linked(m) ? m->neighbour_since : d->now;
+        m->awaited_since = d->host_time;
+    }
     m->is_neighbour = is_neighbour;
 }
 
@@ -24412,6 +24423,17 @@ static void look_up_observers__component(const gb_detector *d, gb_fd_member *m)
         group = gb_fd_observers(d, m);
     }
     m->is_observed = gb_fd_contains(group.members, group.count, d->self);
+}
+
+
+static void note_doubt__component(gb_fd_member *m)
+{
+    bool is_in_doubt = m->state != GB_FD_ALIVE || !m->is_in_component;
+    bool was_doubted = m->is_doubted;
+    m->is_doubted = is_in_doubt && m->is_observed && m->own_reason == 0;
+    if (m->is_doubted && !was_doubted) {
+        gb_fd_shorten_backoff(m);
+    }
 }
 
 void gb_fd_find_component(gb_detector *d)
@@ -24436,6 +24458,7 @@ void gb_fd_find_component(gb_detector *d)
         } else {
             look_up_observers__component(d, m);
         }
+        note_doubt__component(m);
     }
 }
 #pragma pop_macro("INSERTIONS_MAX")
@@ -24466,6 +24489,7 @@ typedef struct gb_fd_suspect__decision {
     gb_fd_suspicion suspicion;
     gb_fd_group observers;
     uint32_t votes;
+    gb_time_us majority_since;
 } gb_fd_suspect__decision;
 
 
@@ -24527,7 +24551,7 @@ static gb_time_us end_of_refutation_time__decision(const gb_detector *d, const g
     uint64_t least = d->options.suspicion_min_us * 3 / 4;
 
     uint64_t travel_time = 8 * smaller(d->slow_trip_us, d->options.suspicion_max_us / 8);
-    return s->suspicion.majority_since + larger(least, travel_time);
+    return s->majority_since + larger(least, travel_time);
 }
 
 
@@ -24568,7 +24592,7 @@ static bool needs_final_probe__decision(const gb_detector *d, const gb_fd_suspec
 
 static bool is_final_probe_due__decision(const gb_detector *d, const gb_fd_suspect__decision *s, gb_time_us deadline)
 {
-    bool has_failed = s->suspicion.final_probe_failed_at >= s->suspicion.majority_since;
+    bool has_failed = s->suspicion.final_probe_failed_at >= s->majority_since;
     uint64_t duration = has_failed ? 0 : gb_fd_dial_timeout(d, s->member, GB_FD_FINAL_PROBE);
     return d->now + duration >= deadline;
 }
@@ -24615,12 +24639,10 @@ static gb_fd_suspect__decision examine__decision(const gb_detector *d, gb_fd_mem
     GB_ASSERT(m->state == GB_FD_SUSPECT);
     gb_fd_suspect__decision s = {.member = m, .observers = gb_fd_observers(d, m)};
     s.votes = gb_fd_count_votes(d, m, &s.observers, 0);
-    if (!is_majority__decision(s.votes, &s.observers)) {
-        m->suspicion.majority_since = 0;
-    } else if (m->suspicion.majority_since == 0) {
-        m->suspicion.majority_since = d->now;
-    }
     s.suspicion = m->suspicion;
+
+    s.majority_since = larger(gb_fd_update_votes(d, m, &s.observers), s.suspicion.since);
+    s.majority_since = larger(s.majority_since, m->heard_at);
     return s;
 }
 
@@ -24829,7 +24851,7 @@ static void collect_evidence__detector(gb_detector *d)
             gb_fd_end_overdue_round(d, m);
         }
 
-        if (m->reports != NULL || m->state == GB_FD_SUSPECT) {
+        if (m->state == GB_FD_SUSPECT) {
             gb_fd_review(d, m);
         }
     }
@@ -24855,6 +24877,10 @@ static void review_together__detector(gb_detector *d)
             gb_fd_review_with_observers(d, m);
         }
         gb_fd_probe_if_needed(d, m);
+
+        if (m->state == GB_FD_ALIVE && m->reports != NULL) {
+            gb_fd_review(d, m);
+        }
     }
 }
 
@@ -24876,6 +24902,7 @@ static void note_forgotten_elsewhere__detector(gb_detector *d, gb_fd_member *m, 
     if (gb_fd_is_live(m) && !gb_fd_is_linked(m) && m->incarnation <= incarnation) {
         m->is_forgotten_elsewhere = true;
         d->is_component_stale = true;
+        gb_fd_confirm_at_once(d, m);
     }
 }
 
@@ -25144,7 +25171,8 @@ static void offer_observers__helpers(gb_detector *d, const gb_fd_member *m)
     bool asks_all = is_observer && is_deciding && !m->is_diallable;
     uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->helper_count + d->options.helper_count;
 
-    bool may_dial = asks_all || (is_observer && gb_fd_is_repeated(m->round.cause));
+    bool has_time = (is_observer || m->own_reason != 0) && gb_fd_is_patient(m, m->round.cause);
+    bool may_dial = asks_all || has_time;
     gb_fd_group group = gb_fd_live_neighbours(d, m);
     uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX);
     for (uint32_t i = 0; i < group.count; i++) {
@@ -25229,6 +25257,7 @@ static void begin_generation__members(gb_detector *d, gb_fd_member *m, const gb_
     m->heard_at = d->now;
     m->awaited_since = d->host_time;
     m->answered_at = 0;
+    m->backoff_us = 0;
     m->backoff_until = 0;
     d->is_component_stale = true;
 }
@@ -25243,9 +25272,14 @@ static void accept_refutation__members(gb_detector *d, gb_fd_member *m, uint64_t
     m->incarnation = incarnation;
     d->counts.revivals += m->state == GB_FD_DEAD ? 1 : 0;
     gb_fd_declare(d, m, GB_FD_ALIVE);
-    gb_fd_accept_sign_of_life(d, m);
+
+    if (m->link.state != GB_FD_LINK_HUNG_UP) {
+        gb_fd_cancel_round(d, m);
+    }
+    gb_fd_end_silence(d, m);
 
 
+    m->backoff_us = GB_FD_BACKOFF_MIN_US;
     m->backoff_until = d->now + GB_FD_BACKOFF_MIN_US;
     d->is_component_stale = true;
 }
@@ -25538,7 +25572,7 @@ double gb_phi_value(const gb_phi *phi, uint64_t silence_us, uint64_t pause_us,
 
 #define BACKOFF_MAX_US (10 * GB_FD_S)
 
-#define VERIFY_FIRST_US (200 * GB_FD_MS)
+#define VERIFY_FIRST_US (500 * GB_FD_MS)
 
 #define VERIFY_FIRST_ON_RINGS_US (4 * GB_FD_S)
 
@@ -25562,6 +25596,24 @@ static void end_round__probing(gb_detector *d, gb_fd_member *m)
 }
 
 
+static void end_running_round__probing(gb_detector *d, gb_fd_member *m)
+{
+    if (m->round.cause != GB_FD_NO_ROUND) {
+        end_round__probing(d, m);
+    }
+}
+
+
+
+void gb_fd_shorten_backoff(gb_fd_member *m)
+{
+    if (m->backoff_us > GB_FD_BACKOFF_MIN_US) {
+        m->backoff_until -= smaller(m->backoff_us - GB_FD_BACKOFF_MIN_US, m->backoff_until);
+        m->backoff_us = GB_FD_BACKOFF_MIN_US;
+    }
+}
+
+
 
 
 
@@ -25571,18 +25623,23 @@ static bool link_shows_life__probing(const gb_detector *d, const gb_fd_member *m
     return was_just_heard || !m->is_diallable;
 }
 
-
-
-
-static bool confirm_doubt__probing(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+static bool is_doubt_open__probing(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
 {
-    if (!m->is_observed || !is_backoff_over__probing(m, time)) {
+    if (!is_backoff_over__probing(m, time)) {
         return false;
     }
     if (gb_fd_is_linked(m)) {
         return m->state == GB_FD_SUSPECT && !link_shows_life__probing(d, m);
     }
     return m->state != GB_FD_ALIVE || !m->is_in_component || m->is_forgotten_elsewhere;
+}
+
+
+
+
+static bool confirm_doubt__probing(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    return m->is_observed && is_doubt_open__probing(d, m, time);
 }
 
 
@@ -25639,6 +25696,14 @@ void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m)
 }
 
 
+void gb_fd_confirm_at_once(gb_detector *d, gb_fd_member *m)
+{
+    if (m->round.cause == GB_FD_NO_ROUND && m->own_reason == 0 && is_doubt_open__probing(d, m, d->now)) {
+        gb_fd_start_round(d, m, GB_FD_DOUBT);
+    }
+}
+
+
 
 void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up)
 {
@@ -25649,8 +25714,10 @@ void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_
     if (has_hung_up || (m->round.cause == GB_FD_NO_ROUND && m->own_reason == 0)) {
         gb_fd_start_round(d, m, GB_FD_LINK_LOST);
     }
+    if (has_hung_up && m->state == GB_FD_SUSPECT) {
 
-    gb_fd_review(d, m);
+        gb_fd_review(d, m);
+    }
 }
 
 void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m)
@@ -25706,9 +25773,7 @@ static void note_answer__probing(gb_detector *d, gb_fd_member *m)
     d->counts.probes_answered++;
     d->is_component_stale = d->is_component_stale || !m->is_in_component;
     m->answered_at = d->now;
-    if (m->round.cause != GB_FD_NO_ROUND) {
-        end_round__probing(d, m);
-    }
+    end_running_round__probing(d, m);
     gb_fd_accept_sign_of_life(d, m);
 }
 
@@ -25730,7 +25795,7 @@ static void note_dial_result__probing(gb_detector *d, gb_fd_member *m, const gb_
         m->answer_us = event->duration_us;
         note_answer__probing(d, m);
     } else if (is_superseded__probing(m, event)) {
-        end_round__probing(d, m);
+        end_running_round__probing(d, m);
         gb_fd_declare(d, m, GB_FD_DEAD);
     } else if (is_refused && refusal_shows_crash__probing(d, m)) {
         end_round__probing(d, m);
@@ -25804,6 +25869,10 @@ void gb_fd_note_failed_round(gb_detector *d, gb_fd_member *m)
         if (m->state == GB_FD_SUSPECT) {
             m->suspicion.final_probe_failed_at = d->now;
         }
+
+        if (m->is_observed) {
+            gb_fd_report_member(d, m, GB_ACCUSE_UNREACHABLE);
+        }
         break;
     case GB_FD_RECOVERY:
     case GB_FD_NO_ROUND:
@@ -25865,6 +25934,7 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
 
 
 
+
 #define UNKNOWN_MAX 4096
 
 #define REPORTS_PER_MEMBER 256
@@ -25882,6 +25952,26 @@ static gb_fd_report *find_report__reports(const gb_fd_member *m, const gb_fd_mem
         r = r->next;
     }
     return r;
+}
+
+
+static bool counts__reports(const gb_fd_member *m, const gb_fd_report *r)
+{
+    return r->generation == m->generation && r->incarnation >= m->incarnation &&
+           gb_fd_is_live(r->by) && r->by_generation == r->by->generation;
+}
+
+static bool says_the_same__reports(const gb_fd_report *r, const gb_event *event)
+{
+    return r->generation == event->generation && r->incarnation == event->incarnation &&
+           r->reason == event->reason;
+}
+
+
+static bool is_stored__reports(const gb_detector *d, const gb_fd_member *m, const gb_event *event)
+{
+    const gb_fd_report *r = m != NULL ? find_report__reports(m, gb_fd_find(d, event->accuser)) : NULL;
+    return r != NULL && says_the_same__reports(r, event);
 }
 
 
@@ -25905,7 +25995,10 @@ static gb_fd_member *store_report__reports(gb_detector *d, const gb_event *event
         by->reports_made++;
         d->report_count++;
     }
-    if (r->generation != event->generation || r->incarnation != event->incarnation) {
+    if (!counts__reports(m, r)) {
+        r->vote_since = 0;
+    }
+    if (!says_the_same__reports(r, event)) {
         r->arrived_at = d->now;
     }
     r->by_generation = event->accuser_generation;
@@ -25915,13 +26008,6 @@ static gb_fd_member *store_report__reports(gb_detector *d, const gb_event *event
     gb_fd_doubt_detours(d, by);
     d->is_component_stale = true;
     return m;
-}
-
-
-static bool counts__reports(const gb_fd_member *m, const gb_fd_report *r)
-{
-    return r->generation == m->generation && r->incarnation >= m->incarnation &&
-           gb_fd_is_live(r->by) && r->by_generation == r->by->generation;
 }
 
 bool gb_fd_report_drop(gb_detector *d, gb_fd_member *m, const gb_fd_member *by)
@@ -25977,6 +26063,39 @@ uint32_t gb_fd_count_votes(const gb_detector *d, const gb_fd_member *m, const gb
 }
 
 
+typedef struct vote_times__reports {
+    gb_time_us times[GB_FD_MESH_MAX];
+    uint32_t count;
+} vote_times__reports;
+
+static void update_vote__reports(const gb_detector *d, bool is_vote, gb_time_us *since, vote_times__reports *votes)
+{
+    if (!is_vote) {
+        *since = 0;
+        return;
+    }
+    *since = *since != 0 ? *since : d->now;
+    GB_ASSERT(votes->count < GB_FD_MESH_MAX);
+    uint32_t at = votes->count++;
+    for (; at > 0 && votes->times[at - 1] > *since; at--) {
+        votes->times[at] = votes->times[at - 1];
+    }
+    votes->times[at] = *since;
+}
+
+gb_time_us gb_fd_update_votes(const gb_detector *d, gb_fd_member *m, const gb_fd_group *observers)
+{
+    vote_times__reports votes = {.count = 0};
+    for (gb_fd_report *r = m->reports; r != NULL; r = r->next) {
+        bool is_observer = gb_fd_contains(observers->members, observers->count, r->by);
+        update_vote__reports(d, is_observer && r->by != d->self && counts__reports(m, r), &r->vote_since, &votes);
+    }
+    bool is_observer = gb_fd_contains(observers->members, observers->count, d->self);
+    update_vote__reports(d, is_observer && m->own_reason != 0, &m->own_vote_since, &votes);
+    return votes.count * 2 > observers->count ? votes.times[observers->count / 2] : 0;
+}
+
+
 
 
 void gb_fd_report_member(gb_detector *d, gb_fd_member *m, uint8_t reason)
@@ -25994,6 +26113,7 @@ void gb_fd_retract(gb_detector *d, gb_fd_member *m)
 {
     if (m->own_reason != 0) {
         m->own_reason = 0;
+        m->own_vote_since = 0;
         d->is_component_stale = true;
         gb_fd_owe(d, m, GB_FD_OWES_RETRACT);
     }
@@ -26022,11 +26142,15 @@ void gb_fd_note_report(gb_detector *d, const gb_event *event)
         }
         return;
     }
+    bool is_new = !is_stored__reports(d, m, event);
     m = store_report__reports(d, event);
-    if (m != NULL) {
-
-        m->backoff_until = smaller(m->backoff_until, d->now + GB_FD_BACKOFF_MIN_US);
-        gb_fd_review(d, m);
+    if (m == NULL) {
+        return;
+    }
+    gb_fd_review(d, m);
+    if (is_new && m->state == GB_FD_SUSPECT && m->is_neighbour) {
+        gb_fd_shorten_backoff(m);
+        gb_fd_confirm_at_once(d, m);
     }
 }
 
@@ -26078,19 +26202,19 @@ static bool is_urgent__rounds(gb_fd_cause cause)
 }
 
 
-bool gb_fd_is_repeated(gb_fd_cause cause)
+
+bool gb_fd_is_patient(const gb_fd_member *m, gb_fd_cause cause)
 {
-    return cause == GB_FD_RECOVERY || cause == GB_FD_FINAL_PROBE;
+    bool is_overdue = cause == GB_FD_DOUBT && m->state == GB_FD_ALIVE && m->is_in_component &&
+                      !m->is_forgotten_elsewhere;
+    return is_overdue || cause == GB_FD_RECOVERY || cause == GB_FD_FINAL_PROBE;
 }
 
 
 
 uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause)
 {
-
-    bool is_overdue = cause == GB_FD_DOUBT && m->state == GB_FD_ALIVE && m->is_in_component;
-    uint64_t least =
-        d->probe_us * (gb_fd_is_repeated(cause) || is_overdue ? PATIENT_DIAL_FACTOR : 1);
+    uint64_t least = d->probe_us * (gb_fd_is_patient(m, cause) ? PATIENT_DIAL_FACTOR : 1);
     return larger(least, 2 * smaller(m->answer_us, ADAPTED_TIMEOUT_MAX_US / 2));
 }
 
@@ -26208,7 +26332,8 @@ bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m, gb_time_us ti
     uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
     uint64_t linking_time = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
     uint64_t patience = (allowed << m->patience) * (m->is_diallable ? 1 : UNDIALLABLE_PATIENCE);
-    return time - m->neighbour_since > linking_time && time - m->heard_at > patience;
+    bool is_linking = m->neighbour_since != 0 && time - m->neighbour_since <= linking_time;
+    return !is_linking && time - m->heard_at > patience;
 }
 
 
@@ -26218,24 +26343,30 @@ void gb_fd_grow_patience(gb_fd_member *m)
 }
 
 
-
-void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m)
+void gb_fd_end_silence(gb_detector *d, gb_fd_member *m)
 {
     m->heard_at = d->now;
     m->awaited_since = d->host_time;
     m->link.state = gb_fd_is_linked(m) ? GB_FD_LINK_HEARD : GB_FD_LINK_NONE;
     m->link.silent_since = d->now;
     m->link.is_assumed = false;
-    if (m->state == GB_FD_SUSPECT) {
-        m->suspicion.majority_since = 0;
-    } else if (m->state == GB_FD_DEAD) {
+    if (m->state == GB_FD_DEAD) {
         m->is_revival_candidate = true;
     }
     d->is_component_stale = d->is_component_stale || m->is_forgotten_elsewhere;
     m->is_forgotten_elsewhere = false;
-    gb_fd_cancel_round(d, m);
     gb_fd_retract(d, m);
-    gb_fd_review(d, m);
+    if (m->state == GB_FD_SUSPECT) {
+        gb_fd_review(d, m);
+    }
+}
+
+
+
+void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_cancel_round(d, m);
+    gb_fd_end_silence(d, m);
 }
 
 
@@ -26273,7 +26404,8 @@ static void note_interval__silence(gb_detector *d, gb_fd_link *link, uint64_t ro
 {
     uint64_t interval = d->now - link->heartbeat_at;
 
-    if (interval > d->heartbeat_us + d->heartbeat_us / 16) {
+
+    if (!link->was_late && interval > d->heartbeat_us + d->heartbeat_us / 16) {
         d->late_heartbeats_until = d->now + LATE_HEARTBEAT_INTERVALS * d->heartbeat_us;
     }
 
@@ -26386,6 +26518,7 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state)
     }
     if (state == GB_FD_ALIVE) {
         m->doubted_at = d->now;
+        m->backoff_us = 0;
     } else if (state == GB_FD_SUSPECT) {
         m->suspicion = (gb_fd_suspicion){.since = d->now};
         d->counts.suspicions++;
@@ -26393,7 +26526,6 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state)
         m->is_revival_candidate = false;
         d->counts.deaths++;
     }
-    m->backoff_us = 0;
     d->is_component_stale = true;
     if (was_live != gb_fd_is_live(m)) {
         gb_fd_update_rings(d, m);
@@ -31857,6 +31989,8 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -32060,8 +32194,6 @@ void feed_deinit(gb_engine *e, gb_link__link *link)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/name_index.c"
 
@@ -50698,6 +50830,7 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
 
 
 
+
 #define EXTRA_TIMEOUTS_MAX 9u
 
 
@@ -55043,6 +55176,7 @@ void handshake_reject(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 
 
 
+
 #define FOLLOWER_PATIENCE 2u
 
 #define PUNCTUAL_STREAK 3u
@@ -55868,7 +56002,9 @@ bool gb_last_holder_loses_data(const gb_engine *e)
 
 
 
+
 #define LEAVE_DIAL_PATIENCE (250 * ENGINE_MS)
+
 
 #define LEAVE_ANSWER_PATIENCE ENGINE_S
 
@@ -74425,6 +74561,8 @@ int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
 #pragma pop_macro("SRV_TIMEOUT_MS")
 #pragma pop_macro("SRV_TRIES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_PAUSE_US")
 #undef OWN_PAUSE_US
@@ -74783,8 +74921,6 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
