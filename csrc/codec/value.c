@@ -2,6 +2,8 @@
 /* value.c: what the bytes of a value may be, by type. */
 #include "codec/fields.h"
 
+#include "platform/hints.h"
+
 #define STRING_BLOCK_SIZE 128
 
 /* Bytes of a value of `type`; -1 where the type allows any number, -2 where nobody knows it. */
@@ -61,19 +63,19 @@ static bool is_ascii_block(const uint8_t *block)
 }
 
 /* Decodes only the blocks that have other characters than ASCII. */
-static bool long_value_is_string(gb_slice rest)
+static GB_NOINLINE gb_err check_long_string(gb_slice rest)
 {
     while (rest.len >= STRING_BLOCK_SIZE) {
         size_t size = STRING_BLOCK_SIZE;
         if (!is_ascii_block(rest.base)) {
             size = gb_utf8_cut(rest, STRING_BLOCK_SIZE);
             if (!gb_utf8_is_valid(gb_slice_make(rest.base, size))) {
-                return false;
+                return GB_ETYPE;
             }
         }
         rest = gb_slice_make(rest.base + size, rest.len - size);
     }
-    return value_is_string(rest);
+    return value_is_string(rest) ? GB_OK : GB_ETYPE;
 }
 
 gb_err gb_value_check(uint8_t type, gb_slice value)
@@ -83,7 +85,7 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
             return GB_EVALUE_SIZE;
         }
         if (type == GB_VALUE_STRING) {
-            return long_value_is_string(value) ? GB_OK : GB_ETYPE;
+            return check_long_string(value);
         }
     }
     int size = value_fixed_size(type);

@@ -69,6 +69,8 @@ static gb_peer *peer_add(gb_engine *e, gb_participant *p)
         return NULL;
     }
     peer->slot = p->slot & 0x7fffu;
+    /* This node may have forgotten it since the break, with the mark. */
+    peer->is_unsampled = gb_timeline_has_had_break(&e->timeline);
     e->members.peers[p->slot] = peer;
     know_forget_slot(e, p->slot);
     peer_begin_life(e, peer, p->generation);

@@ -188,7 +188,9 @@ static gb_time_us voucher_due_at(gb_engine *e, const gb_link *link)
 static void accept_vouched(gb_engine *e, gb_link *link)
 {
     const gb_peer *peer = link->peer;
-    if (peer->is_unsampled && peer->is_wanted && gb_timeline_has_had_break(&e->timeline)) {
+    /* In a mesh, a member that has just returned is a neighbour before it is marked as one. */
+    bool is_neighbour = peer->is_wanted || e->rings.is_mesh;
+    if (peer->is_unsampled && is_neighbour && gb_timeline_has_had_break(&e->timeline)) {
         gb_own_copy_request(e, link, CHECK_SAMPLING);
     } else {
         gb_timeline_on_verified(link, CHECK_VOUCHED);

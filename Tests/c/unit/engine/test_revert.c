@@ -523,6 +523,29 @@ GB_TEST(revert, a_member_that_was_cut_off_shows_the_revert_later)
     }
 }
 
+GB_TEST(revert, also_if_the_node_has_forgotten_that_member_meanwhile)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    w->nodes[1].part = 1;
+    (void)world_cut_link(w, 1, 0);
+    (void)world_cut_link(w, 1, VM);
+    world_set(w, VM, "both", "abandoned");
+    world_run(w, WORLD_S);
+    w->nodes[VM].part = 1;
+    revert(&l, false);
+    world_set(w, VM, "both", "later");
+    world_run(w, 60 * WORLD_S);
+    act_on(w, VM, 0, GB_ACT_DEAD);
+    forget(w, VM, 0);
+    world_run(w, 5 * WORLD_S);
+    w->nodes[0].part = 1;
+    world_run(w, 90 * WORLD_S);
+    expect_true(engine(w, VM)->self->generation > l.generation);
+    expect_own(w, "both", "later");
+    close_lab(&l);
+}
+
 GB_TEST(revert, a_cut_under_writes_is_no_revert)
 {
     lab l;

@@ -24000,6 +24000,8 @@ gb_err gb_tunnel_decode(gb_slice payload, gb_tunnel_message *out)
 
 
 
+
+
 #define STRING_BLOCK_SIZE 128
 
 
@@ -24059,19 +24061,19 @@ static bool is_ascii_block__value(const uint8_t *block)
 }
 
 
-static bool long_value_is_string__value(gb_slice rest)
+static GB_NOINLINE gb_err check_long_string__value(gb_slice rest)
 {
     while (rest.len >= STRING_BLOCK_SIZE) {
         size_t size = STRING_BLOCK_SIZE;
         if (!is_ascii_block__value(rest.base)) {
             size = gb_utf8_cut(rest, STRING_BLOCK_SIZE);
             if (!gb_utf8_is_valid(gb_slice_make(rest.base, size))) {
-                return false;
+                return GB_ETYPE;
             }
         }
         rest = gb_slice_make(rest.base + size, rest.len - size);
     }
-    return value_is_string__value(rest);
+    return value_is_string__value(rest) ? GB_OK : GB_ETYPE;
 }
 
 gb_err gb_value_check(uint8_t type, gb_slice value)
@@ -24081,7 +24083,7 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
             return GB_EVALUE_SIZE;
         }
         if (type == GB_VALUE_STRING) {
-            return long_value_is_string__value(value) ? GB_OK : GB_ETYPE;
+            return check_long_string__value(value);
         }
     }
     int size = value_fixed_size__value(type);
@@ -36186,6 +36188,8 @@ static gb_peer__peer *peer_add__members(gb_engine *e, gb_participant *p)
         return NULL;
     }
     peer->slot = p->slot & 0x7fffu;
+
+    peer->is_unsampled = gb_timeline_has_had_break(&e->timeline);
     e->members.peers[p->slot] = peer;
     know_forget_slot(e, p->slot);
     peer_begin_life__members(e, peer, p->generation);
@@ -53465,7 +53469,9 @@ static gb_time_us voucher_due_at__continuity(gb_engine *e, const gb_link__link *
 static void accept_vouched__continuity(gb_engine *e, gb_link__link *link)
 {
     const gb_peer__peer *peer = link->peer;
-    if (peer->is_unsampled && peer->is_wanted && gb_timeline_has_had_break(&e->timeline)) {
+
+    bool is_neighbour = peer->is_wanted || e->rings.is_mesh;
+    if (peer->is_unsampled && is_neighbour && gb_timeline_has_had_break(&e->timeline)) {
         gb_own_copy_request(e, link, CHECK_SAMPLING);
     } else {
         gb_timeline_on_verified(link, CHECK_VOUCHED);
