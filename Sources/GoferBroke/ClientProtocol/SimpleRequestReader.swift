@@ -255,7 +255,8 @@ private struct SimpleRequestReader {
         // No escape is shorter than what it stands for.
         let unescaped = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: self.bytes.count - start)
         defer { unescaped.deallocate() }
-        var (runStart, count) = (start, 0)
+        var runStart = start
+        var count = 0
         while let byte = self.peek(), byte >= 0x20 {
             count = unescaped[count...].initialize(fromContentsOf: UnsafeBufferPointer(rebasing: self.bytes[runStart..<self.index]))
             self.index += 1

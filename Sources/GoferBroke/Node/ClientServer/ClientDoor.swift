@@ -194,6 +194,7 @@ package final class ClientDoor: Sendable {
     private func decode(_ request: ClientRequest) -> Begun {
         guard !ClientBinaryMessage.isBinary(request.payload) else { return Begun(request: request, message: nil) }
         let message = Result { () throws(ClientFailure) in try Requests.decode(request.payload) }
+        // An error stays in `message`, and is answered in the request's turn.
         let step = (try? message.get()).flatMap { self.dispatcher.loopStep(of: $0, access: request.access, origin: Asker(request)) }
         return Begun(request: request, message: message, step: step)
     }

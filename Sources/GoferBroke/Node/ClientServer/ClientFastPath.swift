@@ -54,7 +54,8 @@ final class ClientFastPath: LoopServing {
         switch message.verb {
         case .get: return self.get(node: message.node, group: group, key: key)
         case .set:
-            let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
+            let type = message.type ?? .string
+            let time = message.ttlMilliseconds.map { Duration.milliseconds($0) }
             guard let bytes = try? message.value?.bytes(of: type) else { return nil }
             return self.writer.set(group: group, key: key, type: type, bytes: bytes, expiresAfter: time)?.json()
         case .delete: return self.writer.delete(group: group, key: key)?.json()
@@ -63,7 +64,8 @@ final class ClientFastPath: LoopServing {
             let entry = self.handle.sharedValue(SharedName(group: group, key: key), sizeMax: Self.valueSizeMax)
             return entry.map { SharedValueAnswer($0).json() }
         case .sharedSet:
-            let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
+            let type = message.type ?? .string
+            let time = message.ttlMilliseconds.map { Duration.milliseconds($0) }
             guard let bytes = try? message.value?.bytes(of: type) else { return nil }
             return self.write(SharedWrite(SharedName(group: group, key: key), value: (type, bytes), timeToLive: time))
         case .sharedDelete: return self.write(SharedWrite(SharedName(group: group, key: key), value: nil))

@@ -232,7 +232,8 @@ struct WatchTable: Sendable {
 extension Array where Element: Identifiable<UInt64> {
     /// The index that an element with this id has, or would get.
     fileprivate func place(of id: UInt64) -> Int {
-        var (low, high) = (0, self.count)
+        var low = 0
+        var high = self.count
         while low < high {
             let middle = (low + high) / 2
             if self[middle].id < id { low = middle + 1 } else { high = middle }

@@ -37,10 +37,12 @@ extension Requests.SetValue: ServedRequest {
     package func loopStep(in context: ClientContext) throws(ClientFailure) -> LoopStep? {
         guard !self.isConditional, self.value.size <= LoopStep.sizeMax else { return nil }
         try self.checkOptions(in: context)
-        let (type, bytes) = (try self.valueType(), try self.valueBytes())
+        let type = try self.valueType()
+        let bytes = try self.valueBytes()
         let time = try Requests.duration(self.ttlMilliseconds, field: "ttl_ms")
         return LoopStep(size: bytes.count) { writer throws(ClientFailure) in
-            let (group, key) = (self.group.label, self.key.label)
+            let group = self.group.label
+            let key = self.key.label
             guard
                 let answer = writer.set(
                     group: group,
