@@ -44,7 +44,7 @@ spec:
               app.kubernetes.io/name: gofer
       containers:
         - name: gofer
-          image: goferbroke.invalid/gofer:0.7.0
+          image: goferbroke.invalid/gofer:0.8.0
           args:
             - node
             - --name=$(POD_NAME)

@@ -29,7 +29,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: gofer
-          image: goferbroke.invalid/gofer:0.7.0
+          image: goferbroke.invalid/gofer:0.8.0
           restartPolicy: Always
           args:
             - node
@@ -79,7 +79,7 @@ spec:
       containers:
         # Replace this with your application. It prints the changes in the group "limits".
         - name: application
-          image: goferbroke.invalid/gofer:0.7.0
+          image: goferbroke.invalid/gofer:0.8.0
           args: [watch, limits]
           env:
             - {name: GOFER_NODE, value: /run/gofer/gofer.sock}

@@ -11,7 +11,7 @@ spec:
       securityContext: {fsGroup: 65532}
       initContainers:
         - name: gofer
-          image: goferbroke.invalid/gofer:0.7.0
+          image: goferbroke.invalid/gofer:0.8.0
           restartPolicy: Always
           args:
             - node
