@@ -17,8 +17,7 @@ class CapabilityTests(Case):
 
     def test_the_page_has_every_verb_and_field(self):
         self.assertIn("checks", self.verbs["announce"])
-        [rare] = re.findall(r"(?ms)^## Client protocol\n(.*?)^## ", (ROOT / "docs/reference/RARE-CASES.md").read_text())
-        names = set(re.findall(r'(?:[`"]|### )(\w+)', (ROOT / "docs/reference/CLIENT.md").read_text() + rare))
+        names = set(re.findall(r'(?:[`"]|### )(\w+)', (ROOT / "docs/reference/CLIENT.md").read_text()))
         for verb, fields in self.verbs.items():
             self.assertEqual({verb, *fields} - names, set(), verb)
 

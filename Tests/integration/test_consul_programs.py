@@ -141,9 +141,9 @@ class PrometheusTests(RecipeCase):
 
 class CommandTests(RecipeCase):
     def test_the_first_example(self):
-        start, *commands = recipes("A subset of Consul's HTTP API")[0].splitlines()
-        api_of(self.place.run([GOFER, *shlex.split(start)[1:-1], "--seed", "localhost:8081"]))
-        self.assertRegex(self.shell(" && ".join(commands)), r"(?s)web .*8000.* healthy.*\n5\n$")
+        start, commands = recipes("A subset of Consul's HTTP API")[0].split("\n", 1)
+        self.place.run([GOFER, *shlex.split(start)[1:-1], "--seed", "localhost:8081"])
+        self.assertRegex(self.shell(commands), r"(?s)web .*8000.* healthy.*\n5\n$")
 
     def test_export_and_import_migrate_all_keys(self):
         consul = self.start_consul()

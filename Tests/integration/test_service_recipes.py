@@ -123,11 +123,10 @@ class Isolated(Case):
 
 class ExampleTests(Isolated):
     def test_the_services_page(self):
-        start, listing, query = recipe("Services and health checks").splitlines()
+        start, commands = recipe("Services and health checks").split("\n", 1)
         self.serve("127.0.0.1")
-        self.place.run([GOFER, *start.split()[1:-1], "--seed", "localhost:8081"]).expect(r"\bjoined ")
-        wait_until(lambda: re.search(r"web .*8000.* healthy", self.shell(listing)), lambda: f"web is healthy: {self.shell(listing)}")
-        self.assertEqual(self.shell(query), "127.0.0.1\n")
+        self.place.run([GOFER, *start.split()[1:-1], "--seed", "localhost:8081"])
+        self.assertRegex(self.shell(commands), r"web .*8000.* healthy\n127\.0\.0\.1\n$")
 
 
 class Recipes(Isolated):

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The JSON of the request `gofer.services`.
+//
+// A client sends it to the answering node itself, as in {"op":"drain","names":["web"],"ports":{}}. Those three fields are always
+// present. The answer's payload is a `ServiceAnswer`, or after a failure the client protocol's error object. An unknown `op` gives a
+// `bad_request` whose message ends with "not valid JSON".
 
 package import GoferBroke
 package import GoferBrokeConfiguration
