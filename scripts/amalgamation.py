@@ -1,5 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Joins csrc/ and include/ into goferbroke.c and goferbroke.h. docs/internals/decisions/0024-go-module.md explains the rules."""
+"""Joins csrc/ and include/ into goferbroke.c and goferbroke.h.
+
+The script runs no compiler and keeps every `#if`, so one result serves all platforms, with or without TLS.
+
+- Each static name, type and enumerator of a `.c` file gets the file's name as a suffix: `flush` in `conn.c` becomes
+  `flush__conn`. So it cannot clash with another file, or with a system header that another file includes. A macro that
+  turns such a name into a string sees the suffix.
+- A name or macro of an internal header gets a suffix only if another header defines it too.
+- The macros of a `.c` file end with that file, and it does not see the macros of our headers that it does not include.
+- `#line` makes assertions and compiler messages name the original file and line.
+- The script refuses a header without an include guard, a macro that contains `static`, and brackets that match only
+  after preprocessing.
+"""
 
 import collections
 import pathlib

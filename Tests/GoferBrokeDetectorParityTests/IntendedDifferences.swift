@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The differences between the detectors that are intended. docs/internals/ALGORITHM.md, section 8.2, gives the reason for each.
+// The differences between the detectors that are intended. docs/design/FAILURE-DETECTION.md gives the reason for each.
 
 import GoferBrokeMembership
 

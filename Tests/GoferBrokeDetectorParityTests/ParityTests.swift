@@ -49,13 +49,13 @@ struct ParityTests {
         let withAll = Comparison(replay)
         #expect(withAll.unexplained == nil, "\(withAll.report)")
         let withoutIt = Comparison(replay, allowing: IntendedDifference.all.filter { $0.rule != rule })
-        #expect(withoutIt.unexplained != nil, "the difference is gone, so remove it here and from ALGORITHM.md")
+        #expect(withoutIt.unexplained != nil, "the difference is gone, so remove it here and from FAILURE-DETECTION.md")
     }
 
     @Test func theTableInTheDocsNamesExactlyTheIntendedDifferences() throws {
         let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        let page = try String(contentsOfFile: root + "/docs/internals/ALGORITHM.md", encoding: .utf8)
-        let section = page.split(separator: "\n").drop { !$0.hasPrefix("### 8.2 ") }.dropFirst().prefix { !$0.hasPrefix("#") }
+        let page = try String(contentsOfFile: root + "/docs/design/FAILURE-DETECTION.md", encoding: .utf8)
+        let section = page.split(separator: "\n").drop { !$0.hasPrefix("## The built-in ") }.dropFirst().prefix { !$0.hasPrefix("#") }
         let rules = section.filter { $0.hasPrefix("| `") }.map { String($0.split(separator: "`")[1]) }
         #expect(rules.sorted() == IntendedDifference.all.map(\.rule).sorted())
     }

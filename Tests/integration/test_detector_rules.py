@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Holds the failure detector's rules in docs/internals/ALGORITHM.md to the two implementations and their tests."""
+"""Holds the failure detector's rules in docs/design/FAILURE-DETECTION.md to the two implementations and their tests."""
 
 import re
 import unittest
@@ -13,8 +13,8 @@ def text_of(folder, pattern):
 
 class RuleTests(unittest.TestCase):
     def setUp(self):
-        self.page = (ROOT / "docs/internals/ALGORITHM.md").read_text()
-        section = self.page[self.page.index("### 8.1 ") : self.page.index("### 8.2 ")]
+        self.page = (ROOT / "docs/design/FAILURE-DETECTION.md").read_text()
+        section = self.page[self.page.index("## The default detector") : self.page.index("## The built-in detector")]
         self.rules = re.findall(r"^- \*\*`(\w+)`\.\*\*", section, re.M)
         self.assertIn("isMajority", self.rules)
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* decision.c: decides whether a member is alive, suspect or dead.
  *
- * PhiAccrualDetector+Decision.swift describes the usual cases, and has the same rules. Section 8.2
- * of docs/internals/ALGORITHM.md lists the differences. The main one is that this detector has no
+ * PhiAccrualDetector+Decision.swift describes the usual cases, and has the same rules.
+ * docs/design/FAILURE-DETECTION.md lists the differences. The main one is that this detector has no
  * local health, so observers always make a final probe. It also tests the proof of a crash apart
  * from `decide`, which runs only in a tick. */
 #include "detector/state.h"

@@ -2,7 +2,7 @@
 /* state.h: what the files of the built-in detector share.
  *
  * It has the states and rules of the Swift detector in Sources/GoferBrokeMembership/PhiAccrual,
- * under the same names. docs/internals/ALGORITHM.md lists the rules, and the differences. A failure
+ * under the same names. docs/design/FAILURE-DETECTION.md lists the rules and differences. A failure
  * takes this path:
  *
  *   silence.c     An observer notices that a link is silent or lost.

@@ -8,7 +8,7 @@
  *
  * What a version means: to know lane version v of (name, generation) is to hold, for every key, its
  * newest value of version <= v, as far as it was not purged: the scuttlebutt invariant (van Renesse
- * et al., 2008, section 3). docs/internals/ALGORITHM.md has the whole list of invariants;
+ * et al., 2008, section 3). docs/design/REPLICATION.md has the whole list of invariants;
  * gb_map_check walks the structure and verifies them. */
 #ifndef GB_STATE_MAP_H
 #define GB_STATE_MAP_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* detector.h: the built-in failure detector. docs/internals/ALGORITHM.md describes its rules.
+/* detector.h: the built-in failure detector. docs/design/FAILURE-DETECTION.md describes its rules.
  *
  * A node runs it by itself if gb_node_options.detector is set, as gb_node_start does. The functions
  * here are for hosts that drive an engine, such as a simulator. The detector is pure: events go in,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement.h: assigns shards to members as a pure function, so that every node and every language
- * computes the same owners. docs/internals/ALGORITHM.md describes it, and
+ * computes the same owners. docs/design/INSIDE-THE-KIT.md describes it, and
  * Tests/Vectors/placement.txt has examples. The results never change between releases. All
  * functions are thread-safe. */
 #ifndef GOFERBROKE_PLACEMENT_H

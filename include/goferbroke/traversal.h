@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* traversal.h: NAT traversal for programs that drive a gb_engine themselves, such as a simulator. A
- * gb_node needs none of this. docs/internals/ALGORITHM.md describes the protocol.
+ * gb_node needs none of this. docs/design/LINKS.md describes the protocol.
  *
  * It is off until it is enabled. The engine then carries relayed links by itself, over its other
  * links, and the driver only has to carry out GB_EFFECT_PUNCH. The driver must give

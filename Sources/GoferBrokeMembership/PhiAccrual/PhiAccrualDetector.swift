@@ -11,7 +11,7 @@
 //   +Decision    A majority of the observers makes the member dead, unless it refutes in time. Start reading here.
 //
 // +Rounds runs the probes, +Helpers chooses their helpers, +Members follows the cluster map, +States changes a member's state, and
-// +OwnLoop keeps a paused or busy node from blaming others. docs/internals/ALGORITHM.md lists the rules by the names of their
+// +OwnLoop keeps a paused or busy node from blaming others. docs/design/FAILURE-DETECTION.md lists the rules by the names of their
 // functions. csrc/detector has the same files.
 
 /// The default failure detector. It turns silence into a probe, a failed probe into a suspicion report, and the reports of a majority

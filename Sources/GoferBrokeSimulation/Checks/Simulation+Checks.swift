@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compares what nodes hold with the truth, as it changes. docs/internals/ALGORITHM.md states the rules S1 to S4.
+// Compares what nodes hold with the truth, as it changes. docs/design/REPLICATION.md states the rules S1 to S4.
 
 internal import GoferBroke
 

@@ -5,7 +5,7 @@
 public struct Violation: Sendable, Hashable, CustomStringConvertible {
     /// The rules.
     public enum Kind: String, Sendable, Hashable, CaseIterable {
-        /// A node holds something else of an owner than the owner had at that version (ALGORITHM S1).
+        /// A node holds something else of an owner than the owner had at that version (invariant S1).
         case scuttlebutt
         /// What a node knows of somebody has shrunk (S2).
         case monotony

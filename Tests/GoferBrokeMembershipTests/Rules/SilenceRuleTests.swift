@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The rules of silence, and of this node's own condition. Each rule of docs/internals/ALGORITHM.md has a test of its name.
+// The rules of silence, and of this node's own condition. Each rule of docs/design/FAILURE-DETECTION.md has a test of its name.
 
 import Testing
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sources.c: see sources.h. docs/internals/ALGORITHM.md gives the rules and their reasons. */
+/* sources.c: see sources.h. docs/design/CATALOG.md gives the rules and their reasons. */
 #include "engine/catalog/sources.h"
 
 #include "engine/catalog/by_name.h"

@@ -3,7 +3,7 @@
  *
  * Only timeline.c changes the state. session/continuity.c gathers the evidence and reports events.
  * The invariant: each path to REISSUING, where the unconfirmed writes get new ids, begins with
- * evidence of a revert. docs/internals/ALGORITHM.md, "Going back in time", has the diagram. */
+ * evidence of a revert. docs/design/REVERTS.md has the diagram. */
 #ifndef GB_ENGINE_CORE_TIMELINE_H
 #define GB_ENGINE_CORE_TIMELINE_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* address_book.c: see address_book.h. docs/internals/ALGORITHM.md section 5 has the same table. */
+/* address_book.c: see address_book.h. docs/design/LINKS.md has the same table. */
 #include "engine/overlay/address_book.h"
 
 #include "engine/core/addresses.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* origin_tree.h: the tree that every node computes for an origin (ALGORITHM.md, section 4).
+/* origin_tree.h: the tree that every node computes for an origin (docs/design/PUSH.md).
  *
  * All members are given as slots. Each function searches only as far as its answer needs, and the
  * answers do not depend on the order of the calls. */

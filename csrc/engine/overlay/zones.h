@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zones.h: the members' zones, and the rings inside each zone (ALGORITHM.md, section 4). */
+/* zones.h: the members' zones, and the rings inside each zone (docs/design/PUSH.md). */
 #ifndef GB_ENGINE_OVERLAY_ZONES_H
 #define GB_ENGINE_OVERLAY_ZONES_H
 

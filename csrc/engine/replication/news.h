@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* news.h: spreading joins, leaves and accusations on rings (ALGORITHM.md, section 4). */
+/* news.h: spreading joins, leaves and accusations on rings (docs/design/PUSH.md). */
 #ifndef GB_ENGINE_REPLICATION_NEWS_H
 #define GB_ENGINE_REPLICATION_NEWS_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* ring_tree.h: the push tree that every node computes from the rings, and which links are quiet
- * (docs/internals/ALGORITHM.md, section 4). */
+ * (docs/design/PUSH.md). */
 #ifndef GB_ENGINE_REPLICATION_RING_TREE_H
 #define GB_ENGINE_REPLICATION_RING_TREE_H
 

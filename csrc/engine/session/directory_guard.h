@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* directory_guard.h: a seed merges unnamed clusters, but not if that would bring the shared values
- * of one cluster's data directory into another (docs/internals/ALGORITHM.md section 7). */
+ * of one cluster's data directory into another (docs/design/LIFE-CYCLE.md). */
 #ifndef GB_ENGINE_SESSION_DIRECTORY_GUARD_H
 #define GB_ENGINE_SESSION_DIRECTORY_GUARD_H
 

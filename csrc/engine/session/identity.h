@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* identity.h: keeping unnamed clusters apart by random ids (ALGORITHM.md, section 7). */
+/* identity.h: keeping unnamed clusters apart by random ids (docs/design/LIFE-CYCLE.md). */
 #ifndef GB_ENGINE_SESSION_IDENTITY_H
 #define GB_ENGINE_SESSION_IDENTITY_H
 

@@ -13,7 +13,7 @@
  * By the invariant, an obsolete write that no entry beats was deleted, and the purge of that
  * deletion has raised its key's floor. So the node also requires that floor.
  *
- * Tests/model checks these rules, and docs/internals/ALGORITHM.md section 17 explains them. */
+ * Tests/model checks these rules, and docs/design/SHARED-STATE.md explains them. */
 #ifndef GB_ENGINE_SHARED_HISTORY_H
 #define GB_ENGINE_SHARED_HISTORY_H
 
