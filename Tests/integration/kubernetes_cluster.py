@@ -33,7 +33,7 @@ TUNSETIFF = 0x400454CA
 IFF_TAP = 0x0002
 IFF_NO_PI = 0x1000
 KUBECTL = "kubectl -n gofer"
-PAGES = (*ROOT.glob("docs/operate/KUBERNETES*.md"), ROOT / "docs/reference/RARE-CASES.md")
+PAGES = sorted(ROOT.glob("docs/operate/KUBERNETES*.md"))
 # The kubelet deletes a pod's logs with the pod. A hard link keeps each of them.
 KEEP_LOGS = "mkdir /logs; systemd-run sh -c 'while sleep 5; do cp -rln /var/log/pods /logs; done'"
 

@@ -188,10 +188,10 @@ class SystemdTests(GuestCase):
         self.sh("gofer wait --service web")
         self.start_peer()
         self.start_requests()
-        restart, wait = documented("docs/operate/DRAINING.md", r"^systemctl restart gofer\n[^\n]+").splitlines()
+        restart, wait = documented("docs/operate/DRAINING.md", r"^systemctl restart gofer &&\n[^\n]+").split(" &&\n")
         for command in (UPGRADE, restart):
             old = self.unit("MainPID")
-            self.sh(f"{command}; {wait}")
+            self.sh(f"{command} && {wait}")
             self.assertNotEqual(self.unit("MainPID"), old)
             self.sh(f"cmp /proc/{self.unit('MainPID')}/exe today/usr/bin/gofer")
             self.assert_values_are_kept()
@@ -211,7 +211,7 @@ class SystemdTests(GuestCase):
 
     def install_as_documented(self, page: str, version: str) -> None:
         """Runs the first commands of the page, for a cluster of two."""
-        steps = documented(page, r"\A.*?^```sh\n(.*?)^gofer members$")
+        steps = documented(page, r"\A.*?^```sh\n(.*?) &&\n  gofer members$")
         self.sh(steps.replace("--members 3", "--members 2").replace("VERSION", version))
         self.soon("gofer members", rf"\nguest .*\b{re.escape(version)}\b")
 
@@ -249,7 +249,7 @@ class SystemdTests(GuestCase):
     def test_the_documented_backup_restores_values_services_and_a_drain(self) -> None:
         self.start()
         self.sh("gofer services add api=9000 web=80; gofer services drain web")
-        self.sh(documented("docs/operate/BACKUP.md", r"^gofer backup /var/backups/[^`]+"))
+        self.sh(documented("docs/operate/BACKUP.md", r"^\$ (gofer backup /var/backups/[^\n]+)"))
         self.sh("stat -c '%U %a' /var/backups/gofer.tar", "^root 600$")
         self.sh("gofer set g own later --sync; gofer services remove api; gofer services resume web")
         self.sh(documented("docs/operate/RESTORE.md", r"^gofer restore /var/backups/[^`]+"))
@@ -303,7 +303,7 @@ class SystemdTests(GuestCase):
 
     def test_another_group_can_replace_the_group_of_clients(self) -> None:
         self.start()
-        self.sh(documented("docs/reference/RARE-CASES.md", r"^mkdir -p /etc/systemd/system/gofer.service.d\n[^`]+"))
+        self.sh(documented("docs/operate/SYSTEMD.md", r"^mkdir -p /etc/systemd/system/gofer.service.d &&\n[^`]+"))
         self.sh("runuser -u www-data gofer set g k v")
         self.sh("runuser -u nobody -g gofer-clients gofer members", status=69)
 

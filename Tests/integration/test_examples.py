@@ -14,8 +14,8 @@ import sys
 import time
 import unittest
 
+from manual import ShellCase, commands_of
 from support import CLUSTER, PATIENCE, ROOT, Case, alive, interrupt, wait_until
-from test_manual import ShellCase, commands_of
 
 C_NODE = [os.environ.get("C_NODE", "")]
 C_MEMBER = os.path.join(os.path.dirname(C_NODE[0]), "member")

@@ -25,7 +25,7 @@ class Shop(ClusterCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.sh("".join(manual("Installing the shop")), "tea costs")
+        cls.sh(" &&\n".join(block.strip() for block in manual("Installing the shop")), "tea costs")
         cls.storefront = cls.sh(f"{KUBECTL} get service storefront -o jsonpath={{.spec.clusterIP}}")
 
     def page(self):

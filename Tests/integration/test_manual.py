@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the `console` blocks of the README and of pages in docs, each page in one shell. test_examples.py runs those of the guide.
 
-A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
-In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
+manual.py has the rules for these blocks. test_manual_recipes.py runs pages on the README's cluster.
 The pages for operators also have their `sh` blocks run, on three hosts with stand-ins for systemd and apt (ServiceCase).
 The command reference is compared with the help of the commands.
 RELEASE_0_4_GOFER to RELEASE_0_7_GOFER name the released executables for the rollback.
@@ -13,28 +12,23 @@ With MANUAL_ON_HOST=1 the commands use the machine's own network. That suits the
 import os
 import re
 import shlex
-import signal
 import subprocess
-import threading
 import unittest
 
-import network
+from manual import ADDRESSES, ShellCase, commands_of
 from recipes import recipes_of
-from support import GOFER, PATIENCE, ROOT, Case, wait_until
-
-# The machines of the manual. Here they are addresses of one host in a network namespace.
-ADDRESSES = ("10.0.0.7", "10.0.0.8", "10.0.0.9")
-PAGE_SECONDS = 10 * PATIENCE
+from support import GOFER, PATIENCE, ROOT
 
 SECURITY = "docs/operate/SECURITY.md"
 CLIENT_ACCESS = "docs/operate/CLIENT-ACCESS.md"
 ROTATION = "docs/operate/ROTATION.md"
 SEVERAL_HOSTS = "docs/operate/SEVERAL-HOSTS.md"
+BACKUP = "docs/operate/BACKUP.md"
 REHEARSAL = "docs/operate/REHEARSE-A-RESTORE.md"
 UNDO = "docs/operate/UNDO-A-DELETE.md"
 SHARED_VALUES = "docs/build/SHARED-VALUES.md"
 # Each of these has its own test. PageTests runs all others.
-PAGES_WITH_SETUP = {SECURITY, CLIENT_ACCESS, ROTATION, SEVERAL_HOSTS, REHEARSAL, UNDO, SHARED_VALUES, "docs/start/GUIDE.md"}
+PAGES_WITH_SETUP = {SECURITY, CLIENT_ACCESS, ROTATION, SEVERAL_HOSTS, BACKUP, REHEARSAL, UNDO, SHARED_VALUES, "docs/start/GUIDE.md"}
 
 # They act on the host in $root, as the unit and the package do. The user gofer need not exist.
 STAND_INS = r"""
@@ -69,102 +63,12 @@ chown() { test -e "$2"; }
 """
 
 
-def commands_of(page, with_scripts=False):
-    """Pairs of a command and the lines of output that the page shows for it."""
-    commands = []
-    for kind, block in re.findall(r"^```(console|sh)\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S):
-        if kind == "sh":
-            if with_scripts:
-                commands += [[command, []] for command in re.split(r"(?<![\\&])\n", block.strip())]
-            continue
-        for line in block.splitlines():
-            if line.startswith("$ "):
-                commands.append([line[2:], []])
-            elif line.startswith("> "):
-                commands[-1][0] += "\n" + line[2:]
-            else:
-                commands[-1][1].append(line)
-    return commands
-
-
 def pages_with_transcripts():
     pages = (page.relative_to(ROOT).as_posix() for page in ROOT.glob("docs/**/*.md"))
     return {page for page in pages if commands_of(page)}
 
 
 SELF_CONTAINED_PAGES = sorted(pages_with_transcripts() - PAGES_WITH_SETUP)
-
-
-def matches(shown, output):
-    text = " ".join(" ".join(shown).split())
-    # A bare number is a value that the page has set, so it must be exact.
-    pattern = text if text.isdigit() else re.sub(r"\d+", r"\\d+", re.escape(text)).replace("…", ".*")
-    return re.fullmatch(pattern, " ".join(output.split())) is not None
-
-
-class ShellCase(Case):
-    def make_network(self, count):
-        reason = network.obstacle()
-        if reason:
-            self.skipTest(f"the commands of the manual are not run: {reason}")
-        hosts = network.Network(count)
-        self.addCleanup(hosts.close)
-        return hosts
-
-    def isolate(self):
-        """The words that run a command in a network of its own, because the pages use fixed ports and addresses."""
-        if os.environ.get("MANUAL_ON_HOST"):
-            return []
-        hosts = self.make_network(1)
-        for address in ADDRESSES:
-            subprocess.run([*hosts.inside(1), "ip", "address", "add", f"{address}/32", "dev", "lo"], check=True)
-        return hosts.inside(1)
-
-    def setUp(self):
-        inside = self.isolate()
-        super().setUp()
-        path = f"{os.path.dirname(os.path.abspath(GOFER))}:{os.environ['PATH']}"
-        self.shell = subprocess.Popen(
-            [*inside, "bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
-            cwd=self.place.folder, env={**self.place.environment, "PATH": path}, start_new_session=True,
-        )
-        watchdog = threading.Timer(PAGE_SECONDS, self.kill_shell)
-        watchdog.start()
-        self.addCleanup(self.shell.communicate)
-        self.addCleanup(self.kill_shell)
-        self.addCleanup(watchdog.cancel)
-
-    def kill_shell(self):
-        """Also kills the nodes, which are in the shell's process group."""
-        os.killpg(self.shell.pid, signal.SIGKILL)
-
-    def execute(self, command):
-        """The exit status and everything that the command printed."""
-        self.shell.stdin.write(f"eval {shlex.quote(command)} </dev/null >output 2>&1; echo $?\n")
-        self.shell.stdin.flush()
-        status = self.shell.stdout.readline()
-        self.assertTrue(status, f"the shell ended during: {command}")
-        return int(status), (self.place.folder / "output").read_text()
-
-    def check(self, command, shown):
-        last = None
-
-        def succeeds():
-            nonlocal last
-            last = self.execute(command)
-            return last[0] == 0 and (not shown or matches(shown, last[1]))
-
-        if shown:
-            # Commands with output only read, so they can be repeated until gossip has arrived.
-            wait_until(succeeds, lambda: f"$ {command}\nprints {shown}, but it gave {last}")
-        else:
-            self.assertTrue(succeeds(), f"$ {command}\n{last}")
-
-    def run_page(self, page, more_than=10):
-        commands = commands_of(page)
-        self.assertGreater(len(commands), more_than)
-        for command, shown in commands:
-            self.check(command, shown)
 
 
 class ManualTests(ShellCase):
@@ -231,7 +135,7 @@ class ServiceCase(ShellCase):
         super().setUp()
         self.root = self.place.folder
         self.check(f"current={shlex.quote(GOFER)} previous={shlex.quote(GOFER)} base_path=$PATH\n{STAND_INS}", [])
-        keygen, validate, start, *inspect, self.without_package = commands_of(SEVERAL_HOSTS, with_scripts=True)
+        keygen, start, *inspect, self.without_package = commands_of(SEVERAL_HOSTS, with_scripts=True)
         recipes = recipes_of(SEVERAL_HOSTS)
         for host, address in enumerate(ADDRESSES, 1):
             self.log_in(host)
@@ -241,7 +145,6 @@ class ServiceCase(ShellCase):
             own_settings = recipes["node.conf"].replace(ADDRESSES[0], address) + ("IsSeed = true\n" if is_seed else "")
             for name, added in {**recipes, "node.conf": own_settings}.items():
                 (self.root / "etc/gofer" / name).write_text(self.rooted((ROOT / "deploy/systemd" / name).read_text() + added))
-            self.check(*validate)
             self.check(*start)
         self.log_in(1)
         for command in inspect:
@@ -257,6 +160,9 @@ class ServiceCase(ShellCase):
 
     def execute(self, command):
         return super().execute(self.rooted(command))
+
+    def check(self, command, shown):
+        super().check(command, [self.rooted(line) for line in shown])
 
     def follow(self, page):
         """Runs a page's commands, apart from those for containers."""
@@ -301,7 +207,7 @@ class OperationTests(ServiceCase):
     def test_a_backup_and_a_restore(self):
         self.log_in(3)
         self.add_data()
-        self.follow("docs/operate/BACKUP.md")
+        self.follow(BACKUP)
         self.check("gofer set limits rate 200 --wait all && gofer services remove web", [])
         self.follow("docs/operate/RESTORE.md")
         for host in (3, 2):
@@ -318,6 +224,14 @@ class OperationTests(ServiceCase):
         self.follow("docs/operate/RESTORE.md")
         self.check("gofer get web-3 limits rate", ["100"])
         self.check("gofer shared get limits total", ["500"])
+
+    def test_the_scheduled_backup(self):
+        *_, user, command = recipes_of(BACKUP)["cron"].split(maxsplit=6)
+        self.assertEqual(user, "root")
+        # cron ends a command at a bare percent sign.
+        self.assertNotRegex(command, r"[^\\]%")
+        self.check(command.replace("\\%", "%"), [])
+        self.check("gofer restore /var/backups/gofer-???.tar --check", [])
 
     def test_a_rehearsal(self):
         self.add_data()
@@ -342,7 +256,7 @@ class OperationTests(ServiceCase):
     def test_undoing_a_delete(self):
         from_archive, write, read, save, from_listing = commands_of(UNDO, with_scripts=True)
         self.check("gofer shared set flags sale true --type bool && gofer shared set flags other on", [])
-        self.follow("docs/operate/BACKUP.md")
+        self.follow(BACKUP)
         self.check(*save)
         for select in (from_archive, from_listing):
             self.log_in(1)

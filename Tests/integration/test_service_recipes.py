@@ -116,9 +116,8 @@ class Isolated(Case):
 
     def shell(self, line, **variables):
         """Runs a command line of a page, and returns its output."""
-        environment = self.place.environment | variables | {"GOFER": GOFER}
-        script = f'gofer() {{ "$GOFER" "$@"; }}; {line}'
-        return subprocess.check_output(["sh", "-c", script], env=environment, text=True, timeout=PATIENCE)
+        environment = self.place.environment | variables | {"PATH": f"{os.path.dirname(GOFER)}:{os.environ['PATH']}"}
+        return subprocess.check_output(["sh", "-c", line], env=environment, text=True, timeout=PATIENCE)
 
 
 class ExampleTests(Isolated):
@@ -175,7 +174,7 @@ class ProxyChecks:
 
     def restart(self, address, load):
         """Runs the page's commands, except that the test takes the place of systemctl."""
-        for line in recipe("Draining").splitlines():
+        for line in re.split(r" &&\s+", recipe("Draining")):
             if line.startswith("systemctl restart"):
                 # The proxy's retries would hide a drain that has no effect.
                 self.assertNotIn(address, load.next(60))
