@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The phases "load", in which all members write, and "loss", in which the network drops packets."""
 
+import dataclasses
 import heapq
 import random
 import re
@@ -32,6 +33,15 @@ class Deliveries:
         node.told = node.told[1 - UPDATE_BYTES :]  # the next read may complete an update
 
 
+@dataclasses.dataclass
+class Period:
+    """The updates that were written in one counted period, and what the whole cluster spent meanwhile."""
+
+    updates: set[bytes]
+    sent_bytes: int
+    cpu_seconds: float
+
+
 class Writers:
     """Makes every node write about once a second, each at its own moment."""
 
@@ -56,6 +66,13 @@ class Writers:
             self.cluster.write(node, request)
         self.cluster.wait(self.deliveries.read, self.cluster.nodes, end)
 
+    def count_period(self, seconds: float) -> Period:
+        earlier = set(self.deliveries.written_at)
+        bytes_before = loopback_bytes()
+        cpu_before = self.cluster.cpu_seconds()
+        self.run(seconds, is_counted=True)
+        return Period(set(self.deliveries.written_at) - earlier, loopback_bytes() - bytes_before, self.cluster.cpu_seconds() - cpu_before)
+
 
 def load_phase(cluster: Cluster, samples: Samples, plan: Plan, start: Callable[[], None]) -> None:
     """The nodes also write before and after the counted time, so that its work and its deliveries are those of a steady load."""
@@ -64,17 +81,17 @@ def load_phase(cluster: Cluster, samples: Samples, plan: Plan, start: Callable[[
     cluster.listen(plan.warm_seconds)
     writers = Writers(cluster)
     writers.run(plan.load_margin_seconds)
-    bytes_before, cpu_before = loopback_bytes(), cluster.cpu_seconds()
-    writers.run(plan.load_seconds, is_counted=True)
-    sent, cpu = loopback_bytes() - bytes_before, cluster.cpu_seconds() - cpu_before
+    periods = [writers.count_period(plan.load_seconds) for _ in range(plan.periods)]
     writers.run(plan.load_margin_seconds)
 
     samples.delays = list(writers.deliveries.delays.values())
-    if not samples.delays:
-        raise OSError("no update arrived")
     samples.arrived = [len(samples.delays) / (len(writers.deliveries.written_at) * (len(cluster.nodes) - 1))]
-    samples.cpu = [cpu / len(samples.delays)]
-    samples.traffic = [sent / len(samples.delays)]
+    for period in periods:
+        delivered = sum(text in period.updates for _, text in writers.deliveries.delays)
+        if delivered == 0:
+            raise OSError("no update arrived")
+        samples.cpu.append(period.cpu_seconds / delivered)
+        samples.traffic.append(period.sent_bytes / delivered)
 
 
 def loss_phase(cluster: Cluster, samples: Samples, plan: Plan, start: Callable[[], None]) -> None:

@@ -14,7 +14,7 @@ from report import Row
 PAGE = """# Comparison with peers under load and packet loss
 
 Each node is one process, and all run on one machine ({machine}).
-The products and their settings are those of the [comparison with peers](peers.md). Each figure is from one run.
+The products and their settings are those of the [comparison with peers](peers.md).
 
 ## All members write
 
@@ -25,7 +25,7 @@ Every node publishes 12 bytes once a second. The figures are for one update and 
 ## False deaths under packet loss
 
 No process fails. A cell has the number of members that some node declared dead, and in brackets the number of such
-declarations by all nodes.
+declarations by all nodes. Each cell is a single trial.
 
 {loss}
 
@@ -36,7 +36,7 @@ declarations by all nodes.
 Versions: {versions}.
 
 **All members write.** One cluster runs at a time. Each node writes at its own moments, 0.9 to 1.1 s apart. The updates of
-{load_seconds} s are counted, and the nodes also write for {margin} s before and after that time.
+{periods} periods of {load_seconds} s are counted, and the nodes also write for {margin} s before and after them. CPU time and bytes are the median period's.
 
 - **CPU time** is that of all node processes, with the kernel's share, divided by the delivered updates. It includes failure
   detection and the output to the client. It leaves out the client, which is the benchmark's loop.
@@ -114,6 +114,7 @@ def write(names: list[str], records: list[Record], folder: pathlib.Path) -> str:
         loss=loss,
         commands=distinct((f"    {record.command}  # {record.started}" for record in records), "\n"),
         versions=distinct((f"{record.product} {record.version}" for record in records), ",\n"),
+        periods=planned("periods"),
         load_seconds=planned("load_seconds"),
         margin=planned("load_margin_seconds"),
         loss_seconds=planned("loss_seconds"),

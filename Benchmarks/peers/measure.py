@@ -17,6 +17,7 @@ UPDATE_SECONDS_MAX = 5
 JOIN_SECONDS_MAX = 20
 DEATH_SECONDS_MAX = 60
 HEAL_SECONDS_MAX = 60
+TRIALS_MIN = 3  # also beyond a time budget, so that no figure rests on one trial
 
 
 @dataclasses.dataclass(frozen=True)
@@ -35,17 +36,18 @@ class Plan:
     writes: int = 10
     reads: int = 3
     read_seconds: int = 2
-    load_seconds: float = 10
+    load_seconds: float = 5
     load_margin_seconds: float = 3  # of writes before and after the counted ones
     loss_seconds: float = 30  # for each rate of packet loss
     losses_min: int = 0  # kills, and freezes; further clusters are started until there are as many
+    periods: int = TRIALS_MIN  # of idle_seconds and of load_seconds; each gives one sample
 
     def for_ours(self) -> "Plan":
         """Our figures are quoted elsewhere, so they get at least ten trials, however long those take."""
         return dataclasses.replace(self, joins=(10, None), cuts=(10, None), freezes=(self.freezes[0], None), losses_min=10)
 
 
-QUICK = Plan(1, 2, 3, (20, 21), (5, 5), (1, 1), (2, 5), (1, 1), (1, 1), 1, 1, 1, 2, 2, 2)
+QUICK = Plan(1, 2, 3, (20, 21), (5, 5), (1, 1), (2, 5), (1, 1), (1, 1), 1, 1, 1, 2, 2, 2, periods=1)
 
 
 class Samples:
@@ -72,7 +74,7 @@ def trials(most: int, seconds: float | None) -> Iterator[int]:
     end = time.monotonic() + (seconds or math.inf)
     for number in range(most):
         yield number
-        if time.monotonic() > end:
+        if number + 1 >= TRIALS_MIN and time.monotonic() > end:
             return
 
 
@@ -101,7 +103,8 @@ def speed_phase(cluster: Cluster, samples: Samples, plan: Plan, start: Callable[
 def idle_phase(cluster: Cluster, samples: Samples, plan: Plan, start: Callable[[], None]) -> None:
     start()
     cluster.listen(plan.settle_seconds)
-    measure_idle(cluster, samples, plan.idle_seconds)
+    for _ in range(plan.periods):
+        measure_idle(cluster, samples, plan.idle_seconds)
     cluster.listen(1)  # the other clusters finish their measurement
     cluster.connect_all()
     cluster.listen(1)
@@ -128,6 +131,13 @@ def partition_phase(cluster: Cluster, samples: Samples, plan: Plan, start: Calla
         samples.healed.append(healing(cluster, values))
         if samples.healed[-1] == math.inf:
             return
+
+
+def repeat_partitions(new_cluster: Callable[[], Cluster], samples: Samples, plan: Plan) -> None:
+    """A cluster that has not healed cannot be cut again, so new clusters make up the least number of trials."""
+    while len(samples.healed) < min(TRIALS_MIN, plan.cuts[0]):
+        with new_cluster() as cluster:
+            partition_phase(cluster, samples, dataclasses.replace(plan, cuts=(1, None)), cluster.start)
 
 
 def repeat_losses(phase: str, new_cluster: Callable[[], Cluster], samples: Samples, plan: Plan) -> None:

@@ -22,6 +22,7 @@ Versions: {versions}.
 
 - gofer, Serf and Redis are servers with a client socket. libgoferbroke (our C library), memberlist and Zenoh are libraries,
   each in a small program that uses pipes. What this page says about gofer's protocol also holds for libgoferbroke.
+- gofer-tls is gofer with mutual TLS and a P-256 certificate for each node. Nothing else is encrypted.
 - All products use their default timers. For memberlist and Serf these are `DefaultLANConfig`.
 - Redis Cluster keeps a key on one shard and does not replicate user data to all nodes. So it has no figure for the late
   joiner and the partition.
@@ -41,7 +42,7 @@ encodes an update before the clock starts, and only searches the received bytes.
 | writes | pipelined writes | nothing | {busy[writes]} |
 | speed | update, killed process, late joiner, in this order | nothing, not even an idle cluster | {busy[speed]} |
 | idle | traffic, CPU, memory, then frozen process | the other products' clusters of the same size | {busy[idle]} |
-| partition | healed partition | both sizes of two or three products, each on its own schedule | {busy[partition]} |
+| partition | healed partition | both sizes of three or four products, each on its own schedule | {busy[partition]} |
 
 - **An update is heard by all others**: a random node is asked to spread an 11-byte text, and the time runs until the
   last other node has delivered it to its client. Only gofer also keeps this update as state.
@@ -65,19 +66,18 @@ encodes an update before the clock starts, and only searches the received bytes.
   as soon as the connection closes. The other products give the node time to answer.
 - **A frozen process is dead to all others**: the same from SIGSTOP. The connections stay open, but nothing answers.
   The next node is frozen after a random pause of 1 to 5 s.
-- **Sent by an idle node**: loopback traffic with all headers over {idle} s. The measurement starts {settle} s after all
-  clusters are complete, before any client connects.
-- **CPU of an idle node**: the share of one core, for all threads, over the same period.
-- **Memory**: measured at the end of that period. Shared pages are mostly program code, which the nodes on one machine
+- **Sent by an idle node**: loopback traffic with all headers, as the median of {periods} periods of {idle} s. The first starts
+  {settle} s after all clusters are complete, before any client connects.
+- **CPU of an idle node**: the share of one core, for all threads, over the same periods.
+- **Memory**: measured at the end of each period. Shared pages are mostly program code, which the nodes on one machine
   share. A node that is alone on its machine pays for all of them.
 - **Pipelined writes**: one connection to a Unix socket, 64 requests in flight, 3-byte values. The clients are
   `gofer bench client` and `redis-benchmark -t set -P 64 -c 1`. The first writes 1,000 keys and the second one key. The
   Redis server is not in cluster mode.
 
 gofer and libgoferbroke get at least ten trials for each time. For that, their kills and freezes are repeated in new
-clusters. The other products have a time budget for a row, so a slow one gets fewer trials.
-With fewer than 100 trials, the p99 is
-the longest time. These are the numbers of trials at {sizes} nodes:
+clusters. The others get at least three, and more within a time budget. With fewer than 100 trials, the p99 is the longest time.
+These are the numbers of trials at {sizes} nodes:
 
 {trials}
 """
@@ -191,6 +191,7 @@ def write(names: list[str], records: list[Record], folder: pathlib.Path) -> str:
         busy={row.phase: busy(row.phase) for row in (*ROWS, WRITES)},
         cut=planned("partition", "cut_seconds"),
         idle=planned("idle", "idle_seconds"),
+        periods=planned("idle", "periods"),
         settle=planned("idle", "settle_seconds"),
         sizes=" / ".join(map(str, sizes)),
         trials=trials_table(results, sizes),

@@ -83,7 +83,7 @@ def draw_panel(panel, shown, results):
     is_wide = max(finite) > 30 * min(finite)
     begin = min(finite) / 3 if is_wide else 0
     for row, (name, found, median) in enumerate(zip(names, samples, medians)):
-        colour = OURS if name in ("gofer", "libgoferbroke") else PEER
+        colour = OURS if name in ("gofer", "gofer-tls", "libgoferbroke") else PEER
         end = begin if median == math.inf else median
         panel.barh(row, end - begin, left=begin, color=colour, height=0.62)
         if shown.worst and median < math.inf:

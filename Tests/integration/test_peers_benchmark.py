@@ -9,7 +9,7 @@ from unittest import mock
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "Benchmarks/peers"))
 
 import load
-from measure import Plan, Samples
+from measure import Plan, Samples, trials
 
 DELAY = 0.25
 CPU_SHARE = 0.01
@@ -68,13 +68,22 @@ class PhaseTests(unittest.TestCase):
         self.enterContext(mock.patch.object(load, "loopback_bytes", lambda: 0))
 
     def test_only_the_first_delivery_to_another_node_counts(self):
-        load.load_phase(self.product, self.samples, Plan(load_seconds=10, load_margin_seconds=3), lambda: None)
+        load.load_phase(self.product, self.samples, Plan(load_seconds=10, load_margin_seconds=3, periods=1), lambda: None)
         writers = [node for time, node in self.product.writes if 3 <= time < 13]
         delivered = sum(3 if node is self.product.nodes[-1] else 2 for node in writers)
         self.assertAlmostEqual(len(writers), 40, delta=8)
         self.assertEqual([round(delay, 6) for delay in self.samples.delays], [DELAY] * delivered)
         self.assertEqual(self.samples.arrived, [delivered / (3 * len(writers))])
         self.assertAlmostEqual(self.samples.cpu[0], 10 * CPU_SHARE / delivered)
+
+    def test_each_period_is_charged_for_its_own_updates(self):
+        load.load_phase(self.product, self.samples, Plan(load_seconds=5, load_margin_seconds=3, periods=3), lambda: None)
+        for begin, cpu in zip((3, 8, 13), self.samples.cpu, strict=True):
+            writers = [node for time, node in self.product.writes if begin <= time < begin + 5]
+            self.assertAlmostEqual(cpu, 5 * CPU_SHARE / sum(3 if node is self.product.nodes[-1] else 2 for node in writers))
+
+    def test_a_time_budget_leaves_three_trials(self):
+        self.assertEqual(list(trials(10, -1)), [0, 1, 2])
 
     def test_deaths_are_counted_for_each_rate_of_loss(self):
         calm = [b""] * 4
