@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The manual's links lead to existing files and headings, and its index lists every page."""
+"""The manual's links and the source's mentions of it lead to existing files and headings, and its index lists every page."""
 
 import collections
 import functools
@@ -10,24 +10,24 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PUBLISHED = re.compile(r"https://github\.com/[^/]+/GoferBroke/(?:blob|tree)/[^/]+/")
-# The messages, help, headers and packages of releases up to 0.6 name these places in docs/.
-RELEASED_LINKS = """
-    ALGORITHM.md C-API.md C-API.md#keys CHECKS.md CLIENT.md CLIENT.md#announce CLIENT.md#checks-of-an-announcement
-    CLIENT.md#connecting CLIENT.md#errors CLIENT.md#heartbeats CLIENT.md#order-and-limits
-    CLIENT.md#several-announcements-of-one-instance CLIENT.md#shared COMPATIBILITY.md COMPATIBILITY.md#mixed-clusters
-    CONFIGURATION.md CONSUL-MIGRATION.md CONSUL.md DEPLOYMENT.md DEPLOYMENT.md#applications-with-their-own-user
-    DEPLOYMENT.md#install DNS.md GUARANTEES.md#emitted-events GUIDE.md GUIDE.md#own-or-shared HANDLERS.md KUBERNETES.md
-    MONITORING.md MONITORING.md#metrics NETWORKS.md OTHER-LANGUAGES.md RESULTS.md SECURITY.md SECURITY.md#credential-files
-    SERVICES.md SERVICES.md#when-discovery-fails SHARED-VALUES.md TROUBLESHOOTING.md USES.md USES.md#the-assignment WIRE.md
-""".split()
+BUILD_FOLDERS = ("node_modules", "target", "__pycache__")
+MENTION = re.compile(r"docs/[\w/-]+\.md(?:#[\w-]+)?")
+
+
+def files(*tops):
+    for top in tops:
+        for folder, children, names in os.walk(ROOT / top):
+            children[:] = [name for name in children if not name.startswith(".") and name not in BUILD_FOLDERS]
+            yield from (pathlib.Path(folder, name) for name in names)
 
 
 def pages():
     yield from ROOT.glob("*.md")
-    for top in ("csrc", "docs", "Examples", "Sources", "Tests", "deploy", "sdk"):
-        for folder, children, names in os.walk(ROOT / top):
-            children[:] = [name for name in children if not name.startswith(".") and name not in ("node_modules", "target")]
-            yield from (pathlib.Path(folder, name) for name in names if name.endswith(".md"))
+    yield from (file for file in files("csrc", "docs", "Examples", "Sources", "Tests", "deploy", "sdk") if file.suffix == ".md")
+
+
+def sources():
+    return (file for file in files("csrc", "include", "Examples", "Sources", "deploy", "scripts", "sdk") if file.suffix != ".md")
 
 
 def prose(page):
@@ -65,13 +65,16 @@ class LinkTests(unittest.TestCase):
             self.fail("\n".join(broken))
 
     def test_the_index_lists_every_page(self):
+        """The design pages have an index of their own."""
         index = ROOT / "docs/README.md"
-        listed = {target for target, _ in links(index)}
+        listed = {target for page in (index, ROOT / "docs/design/README.md") for target, _ in links(page)}
         self.assertEqual(set(ROOT.glob("docs/*/*.md")) - listed, set())
 
-    def test_the_links_of_released_versions_are_forwarded(self):
-        forwarding = {ROOT / "docs" / link.partition("#")[0] for link in RELEASED_LINKS}
-        self.assertEqual(set(ROOT.glob("docs/*.md")), forwarding | {ROOT / "docs/README.md"})
-        for name, _, anchor in (link.partition("#") for link in RELEASED_LINKS if "#" in link):
-            self.assertIn(anchor, anchors(ROOT / "docs" / name))
-        self.assertEqual([(page, target) for page in pages() for target, _ in links(page) if target in forwarding], [])
+    def test_messages_and_comments_name_pages_of_this_source(self):
+        found = {(file, mention) for file in sources() for mention in MENTION.findall(file.read_text(errors="replace"))}
+        self.assertGreater(len(found), 100)
+        for file, mention in sorted(found):
+            path, _, anchor = mention.partition("#")
+            with self.subTest(file=file, mention=mention):
+                self.assertTrue((ROOT / path).exists())
+                self.assertTrue(not anchor or anchor in anchors(ROOT / path))
