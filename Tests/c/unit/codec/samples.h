@@ -12,6 +12,7 @@ typedef struct codec_sample {
     uint8_t type;        /* of the frame, or WALK_… of a bare value */
     uint32_t request_id; /* in the header */
     gb_err (*encode)(gb_out *out);
+    const char *meaning; /* one line of ASCII, which precedes the vector in its file */
 } codec_sample;
 
 extern const codec_sample codec_samples[]; /* frames */

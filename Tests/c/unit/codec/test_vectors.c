@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The golden bytes of Tests/Vectors: what we encode today is what we encoded when they were
- * checked, and what docs/internals/WIRE.md says.
+ * checked, and what the pages in docs/protocol say.
  *
  * With GB_VECTORS_WRITE set in the environment the files are written first: for a change of the
  * format that is meant, to be looked at in the diff. */
@@ -8,6 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/forget.h"
+#include "codec/inventory.h"
+#include "codec/traversal.h"
 #include "fuzz/codec_walk.h"
 #include "platform/alloc.h"
 #include "unit/codec/samples.h"
@@ -24,7 +27,7 @@ static void write_vectors(gb_test *t, const char *name, const codec_sample *samp
         gb_out out;
         gb_out_init(&out, t->allocator);
         expect_ok(samples[i].encode(&out));
-        fprintf(file, "%s  ", samples[i].name);
+        fprintf(file, "\n# %s\n%s  ", samples[i].meaning, samples[i].name);
         for (size_t at = 0; at < out.len; at++) {
             fprintf(file, "%02x", out.base[at]);
         }
@@ -76,6 +79,37 @@ static size_t count_vectors(const char *text)
     return count;
 }
 
+/* Runs the decoder of `type`. The engine reads the payloads of the last four types itself. */
+static void check_payload(gb_test *t, uint8_t type, gb_slice payload)
+{
+    switch (type) {
+    case GB_FRAME_DIAL_BACK:
+        expect_ok(gb_dial_back_decode(payload, &(gb_dial_back){0}));
+        break;
+    case GB_FRAME_PUNCH:
+        expect_ok(gb_punch_decode(payload, &(gb_punch){0}));
+        break;
+    case GB_FRAME_TUNNEL:
+        expect_ok(gb_tunnel_decode(payload, &(gb_tunnel_message){0}));
+        break;
+    case GB_FRAME_FORGET:
+        expect_ok(gb_forget_decode(payload, &(gb_forget_request){0}));
+        break;
+    case GB_FRAME_MESSAGE:
+        expect_ok(
+            codec_verdict(t, WALK_CALL_MESSAGE, gb_slice_make(payload.base + 1, payload.len - 1)));
+        break;
+    case GB_FRAME_OFFER_ACK:
+    case GB_FRAME_SEEN:
+    case GB_FRAME_INVENTORY:
+    case GB_FRAME_ASK_SYNCED:
+        break;
+    default:
+        codec_mutate(t, type, payload);
+        break;
+    }
+}
+
 static void check_vectors(gb_test *t, const char *name, const codec_sample *samples, size_t count)
 {
     size_t len;
@@ -91,7 +125,10 @@ static void check_vectors(gb_test *t, const char *name, const codec_sample *samp
         if (samples[i].type < WALK_NODE_RECORD) {
             payload = codec_payload(t, &out, samples[i].type, samples[i].request_id);
         }
-        codec_mutate(t, samples[i].type, payload);
+        check_payload(t, samples[i].type, payload);
+        char lines[512];
+        (void)snprintf(lines, sizeof lines, "\n# %s\n%s  ", samples[i].meaning, samples[i].name);
+        expect_not_null(strstr((const char *)text, lines));
         gb_out_deinit(&out);
         gb_free(t->allocator, (void *)(uintptr_t)golden.base);
     }
@@ -101,11 +138,10 @@ static void check_vectors(gb_test *t, const char *name, const codec_sample *samp
 GB_TEST(vectors, every_frame_is_encoded_and_decoded_as_its_golden_bytes)
 {
     if (getenv("GB_VECTORS_WRITE") != NULL) {
-        write_vectors(
-            t, "frames.txt", codec_samples, codec_sample_count,
-            "# Frames as on the wire (docs/internals/WIRE.md), header included: name, two spaces, "
-            "hexadecimal.\n"
-            "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
+        write_vectors(t, "frames.txt", codec_samples, codec_sample_count,
+                      "# Frames as on the wire (docs/protocol), header included: name, two spaces, "
+                      "hexadecimal.\n"
+                      "# Tests/c/unit/codec/test_vectors.c writes and checks this file.\n");
     }
     check_vectors(t, "frames.txt", codec_samples, codec_sample_count);
 }
@@ -113,11 +149,10 @@ GB_TEST(vectors, every_frame_is_encoded_and_decoded_as_its_golden_bytes)
 GB_TEST(vectors, every_membership_value_is_encoded_and_decoded_as_its_golden_bytes)
 {
     if (getenv("GB_VECTORS_WRITE") != NULL) {
-        write_vectors(
-            t, "records.txt", codec_records, codec_record_count,
-            "# Values of the membership lane (docs/internals/WIRE.md, section 7), without a frame: "
-            "name, two spaces, hexadecimal.\n"
-            "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
+        write_vectors(t, "records.txt", codec_records, codec_record_count,
+                      "# Values of the membership lane (docs/protocol/CORE.md), without a frame: "
+                      "name, two spaces, hexadecimal.\n"
+                      "# Tests/c/unit/codec/test_vectors.c writes and checks this file.\n");
     }
     check_vectors(t, "records.txt", codec_records, codec_record_count);
 }
@@ -125,7 +160,8 @@ GB_TEST(vectors, every_membership_value_is_encoded_and_decoded_as_its_golden_byt
 GB_TEST(vectors, there_is_one_for_every_frame_type)
 {
     for (int type = 0; type < 256; type++) {
-        bool is_known = (type >= GB_FRAME_HELLO && type <= GB_FRAME_ERROR) ||
+        bool is_known = (type >= GB_FRAME_HELLO && type <= GB_FRAME_PARTIAL) ||
+                        (type >= GB_FRAME_OFFER && type <= GB_FRAME_FORGET) ||
                         (type >= GB_FRAME_CLIENT_REQUEST && type <= GB_FRAME_CLIENT_CANCEL);
         bool is_sampled = false;
         for (size_t i = 0; i < codec_sample_count; i++) {
@@ -135,7 +171,44 @@ GB_TEST(vectors, there_is_one_for_every_frame_type)
     }
 }
 
-/* docs/internals/WIRE.md prints the minus sign as U+2212. */
+/* Appends the bytes of one line of an annotated frame. Two spaces begin its comment. */
+static void read_annotated_line(gb_test *t, const char *line, gb_writer *bytes)
+{
+    for (const char *at = line; *at != '\n' && strncmp(at, "  ", 2) != 0; at += 2) {
+        at += *at == ' ' ? 1 : 0;
+        int high = hex_digit(at[0]);
+        int low = hex_digit(at[1]);
+        expect_true(high >= 0 && low >= 0);
+        gb_writer_u8(bytes, (uint8_t)(high << 4 | low));
+    }
+}
+
+GB_TEST(vectors, the_join_on_the_core_page_has_valid_frames)
+{
+    size_t len;
+    char *page = (char *)gb_test_vector(t, "../../docs/protocol/CORE.md", &len);
+    const char *line = strstr(page, "```text\n");
+    expect_not_null(line);
+    size_t frame_count = 0;
+    while (strncmp(line, "```\n", 4) != 0) {
+        uint8_t bytes[256];
+        gb_writer writer;
+        gb_writer_init(&writer, bytes, sizeof bytes);
+        line = strchr(line, '\n') + 1;
+        for (; *line != '\n' && *line != '`'; line = strchr(line, '\n') + 1) {
+            read_annotated_line(t, line, &writer);
+        }
+        expect_true(!writer.is_overflowed && writer.len >= GB_FRAME_HEADER_SIZE);
+        const gb_out frame = {.base = bytes, .len = writer.len};
+        gb_slice payload = codec_payload(t, &frame, bytes[3], gb_load_be32(bytes + 8));
+        expect_ok(codec_verdict(t, bytes[3], payload));
+        frame_count++;
+    }
+    expect_uint(frame_count, 12);
+    gb_free(t->allocator, page);
+}
+
+/* The page prints the minus sign as U+2212. */
 GB_TEST(vectors, the_page_of_the_wire_lists_every_error_code)
 {
 #define GB_ERR_ROW(name, value, text) {#name, value, text},
@@ -145,7 +218,7 @@ GB_TEST(vectors, the_page_of_the_wire_lists_every_error_code)
         const char *text;
     } errors[] = {GB_ERR_MAP(GB_ERR_ROW)};
     size_t len;
-    char *page = (char *)gb_test_vector(t, "../../docs/internals/WIRE.md", &len);
+    char *page = (char *)gb_test_vector(t, "../../docs/protocol/EXTENSIONS.md", &len);
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
         if (errors[i].value == 0) {
             continue;
@@ -154,7 +227,8 @@ GB_TEST(vectors, the_page_of_the_wire_lists_every_error_code)
         (void)snprintf(row, sizeof row, "\n| \xe2\x88\x92%d | %s | %s |\n", -errors[i].value,
                        errors[i].name, errors[i].text);
         if (strstr(page, row) == NULL) {
-            gb_test_fail(t, __FILE__, __LINE__, "docs/internals/WIRE.md lacks the row:%s", row);
+            gb_test_fail(t, __FILE__, __LINE__, "docs/protocol/EXTENSIONS.md lacks the row:%s",
+                         row);
         }
     }
     gb_free(t->allocator, page);
