@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The client protocol, written from docs/internals/WIRE.md and docs/reference/CLIENT.md alone: many requests over one connection."""
+"""The client protocol, written from docs/protocol and docs/reference/CLIENT.md alone: many requests over one connection."""
 
 import collections
 import json

@@ -146,7 +146,7 @@ class SharedKey:
 
 
 def member_hello(name, cluster=CLUSTER):
-    """The HELLO frame of a member with generation 1 and no addresses (docs/internals/WIRE.md, section 6.1)."""
+    """The HELLO frame of a member with generation 1 and no addresses (docs/protocol/CORE.md)."""
     names = b"".join(bytes([len(text)]) + text.encode() for text in (cluster, name))
     return frame(HELLO, 0, bytes([1, 1, 0, 1, 0]) + names + bytes([1]) + b"instance" + bytes(8) + bytes(4))
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls.h: the messages that MESSAGE frames carry (docs/internals/WIRE.md, section 6.12).
+/* calls.h: the messages that MESSAGE frames carry (docs/protocol/EXTENSIONS.md).
  *
  * Writers take valid fields and a writer with room for the matching size. Decoders check a whole
  * message, fail with GB_EMALFORMED, and lend slices from it. */

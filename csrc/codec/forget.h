@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* forget.h: FORGET, the flooded request to forget reaped members (docs/internals/WIRE.md). */
+/* forget.h: FORGET, the flooded request to forget reaped members (docs/protocol/EXTENSIONS.md). */
 #ifndef GB_CODEC_FORGET_H
 #define GB_CODEC_FORGET_H
 

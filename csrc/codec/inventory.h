@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* inventory.h: SEEN and INVENTORY (docs/internals/WIRE.md). The payload of both is a summary. */
+/* inventory.h: SEEN and INVENTORY, which both carry a summary (docs/protocol/EXTENSIONS.md). */
 #ifndef GB_CODEC_INVENTORY_H
 #define GB_CODEC_INVENTORY_H
 

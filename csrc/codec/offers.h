@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* offers.h: OFFER and OFFER-ACK (docs/internals/WIRE.md). */
+/* offers.h: OFFER and OFFER-ACK (docs/protocol/EXTENSIONS.md). */
 #ifndef GB_CODEC_OFFERS_H
 #define GB_CODEC_OFFERS_H
 

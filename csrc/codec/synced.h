@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* synced.h: ASK-SYNCED, which has no payload, and SYNCED (docs/internals/WIRE.md). */
+/* synced.h: ASK-SYNCED, which has no payload, and SYNCED (docs/protocol/EXTENSIONS.md). */
 #ifndef GB_CODEC_SYNCED_H
 #define GB_CODEC_SYNCED_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* traversal.h: DIAL-BACK, PUNCH and TUNNEL (docs/internals/WIRE.md, section 6.11).
+/* traversal.h: DIAL-BACK, PUNCH and TUNNEL (docs/protocol/EXTENSIONS.md).
  *
  * Encoders take valid fields and fail only with GB_ENOMEM. Decoders fail with GB_EMALFORMED, and
  * lend slices from the payload. */

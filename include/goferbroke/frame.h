@@ -10,7 +10,7 @@
  *        8     4  request id: chosen by the asker, repeated by the answer; 0 where nobody answers
  *       12     4  CRC-32C over bytes 0 … 11 and the payload
  *
- * Numbers are big-endian. docs/internals/WIRE.md has every payload. */
+ * Numbers are big-endian. docs/protocol has every payload. */
 #ifndef GOFERBROKE_FRAME_H
 #define GOFERBROKE_FRAME_H
 
@@ -59,7 +59,7 @@ enum {
     GB_FRAME_PUNCH = 23,
     GB_FRAME_TUNNEL = 24,
     GB_FRAME_MESSAGE = 25, /* with GB_FEATURE_CALLS */
-    /* Role client: payloads are JSON texts, docs/internals/WIRE.md, section 8, and
+    /* Role client: payloads are JSON texts, docs/protocol/EXTENSIONS.md, and
        docs/reference/CLIENT.md. */
     GB_FRAME_CLIENT_REQUEST = 64,
     GB_FRAME_CLIENT_RESPONSE = 65, /* the only or the last answer to a request */

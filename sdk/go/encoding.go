@@ -15,7 +15,7 @@ type Value interface {
 	string | []byte | int | int8 | int16 | int32 | int64 | uint8 | uint16 | uint32 | uint64 | float64 | bool
 }
 
-// A ValueType is the type of a value, with its number in docs/internals/WIRE.md.
+// A ValueType is the type of a value, with its number in docs/protocol/CORE.md.
 type ValueType uint8
 
 // The types of values.

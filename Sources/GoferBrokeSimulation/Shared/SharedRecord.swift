@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decodes the deltas that carry users' writes of shared values, as docs/internals/WIRE.md describes them.
+// Decodes the deltas that carry users' writes of shared values, as docs/protocol/EXTENSIONS.md describes them.
 
 internal import GoferBroke
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Thousands of members that one process plays to a few real nodes, written from docs/internals/WIRE.md.
+"""Thousands of members that one process plays to a few real nodes, written from docs/protocol.
 
 wire.py has the encodings, state.py the map that all played members share, link.py one connection, calls.py the answers to queries,
 and players.py what a test uses.

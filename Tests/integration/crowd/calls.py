@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Answers a call for all played members of its route, and passes it on to the real ones: section 6.12 of docs/internals/WIRE.md."""
+"""Answers a call for all played members of its route, and passes it on to the real ones: docs/protocol/EXTENSIONS.md."""
 
 import asyncio
 import dataclasses

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One connection from a real node to a played member: section 6 of docs/internals/WIRE.md."""
+"""One connection from a real node to a played member: docs/protocol/CORE.md."""
 
 import asyncio
 import itertools

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Participants, the values that played members publish (section 7 of docs/internals/WIRE.md), and the rings."""
+"""Participants, the values that played members publish (docs/protocol/CORE.md), and the rings."""
 
 import bisect
 import ipaddress

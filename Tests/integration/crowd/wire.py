@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Encodings, hashes and frames: sections 2 to 4 of docs/internals/WIRE.md."""
+"""Encodings, hashes and frames: docs/protocol/CORE.md."""
 
 import ctypes
 import enum

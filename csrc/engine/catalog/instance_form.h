@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* instance_form.h: the rules for an instance, and its encoding as a value (WIRE.md). */
+/* instance_form.h: the rules for an instance, and its encoding as a value (EXTENSIONS.md). */
 #ifndef GB_ENGINE_CATALOG_INSTANCE_FORM_H
 #define GB_ENGINE_CATALOG_INSTANCE_FORM_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* receipt_list.h: the payload of a receipt that covers many keys. docs/internals/WIRE.md has its
- * format. */
+/* receipt_list.h: the payload of a receipt that covers many keys. docs/protocol/EXTENSIONS.md has
+ * its format. */
 #ifndef GB_ENGINE_MESSAGING_RECEIPT_LIST_H
 #define GB_ENGINE_MESSAGING_RECEIPT_LIST_H
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* legacy.h: what only the nodes and data directories of releases 0.3 and 0.4 need.
  *
- * They record replaced writes in *marks*, and purges in *purge records* (docs/internals/WIRE.md).
- * Neither says which write is the replacement, so neither is as safe as a summary. Both stay
- * entries of the table until a full summary takes them in. */
+ * They record replaced writes in *marks*, and purges in *purge records*
+ * (docs/protocol/EXTENSIONS.md). Neither says which write is the replacement, so neither is as safe
+ * as a summary. Both stay entries of the table until a full summary takes them in. */
 #ifndef GB_ENGINE_SHARED_LEGACY_H
 #define GB_ENGINE_SHARED_LEGACY_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* stamped.c: the order and the encoding of stamped values (docs/internals/WIRE.md). */
+/* stamped.c: the order and the encoding of stamped values (docs/protocol/EXTENSIONS.md). */
 #include "engine/shared/stamped.h"
 
 #include "platform/bytes.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* summary.h: a statement about the history of the table, and its bytes (docs/internals/WIRE.md).
+/* summary.h: a statement about the history of the table, and its bytes
+ * (docs/protocol/EXTENSIONS.md).
  *
  * A summary says: each write in `obsolete` was deleted, or is beaten by a write of its key in
  * `needed`. That stays true for ever, whichever of those writes survive. */

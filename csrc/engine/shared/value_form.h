@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* value_form.h: the deltas that carry shared values (docs/internals/WIRE.md).
+/* value_form.h: the deltas that carry shared values (docs/protocol/EXTENSIONS.md).
  *
  * The group "shared/GROUP" has the writes of users. The group "shared/" itself has bookkeeping:
  * summaries (summary.h), marks (departed.h, legacy.h), purge records (legacy.h) and notes

@@ -2,7 +2,7 @@
 /* inspector.h: answers GB_TOPIC_INSPECT for `gofer doctor`, `reachability` and `trace`.
  *
  * It runs on the loop's thread. It has no deadline between requests, and no memory except for the
- * latest trace marks. docs/internals/WIRE.md describes the messages. */
+ * latest trace marks. docs/protocol/EXTENSIONS.md describes the messages. */
 #ifndef GB_TRANSPORT_INSPECT_INSPECTOR_H
 #define GB_TRANSPORT_INSPECT_INSPECTOR_H
 

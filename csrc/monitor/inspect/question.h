@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* question.h: decodes what other members send under GB_TOPIC_INSPECT (docs/internals/WIRE.md). */
+/* question.h: decodes what members send under GB_TOPIC_INSPECT (docs/protocol/EXTENSIONS.md). */
 #ifndef GB_TRANSPORT_INSPECT_QUESTION_H
 #define GB_TRANSPORT_INSPECT_QUESTION_H
 

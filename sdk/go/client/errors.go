@@ -12,7 +12,7 @@ type Error struct {
 	Code string `json:"code"`
 	// Message is for people. Its wording may change.
 	Message string `json:"message"`
-	// WireCode is the negative code (docs/internals/WIRE.md, section 10) with which the node closed the connection, or 0.
+	// WireCode is the negative code (docs/protocol/EXTENSIONS.md) with which the node closed the connection, or 0.
 	WireCode int `json:"-"`
 	// Cause refines Code, such as "unknown_field" for "bad_request". It may be empty, and always is up to release 0.5.
 	Cause string `json:"cause,omitempty"`

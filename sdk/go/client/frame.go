@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// The numbers of docs/internals/WIRE.md.
+// The numbers of docs/protocol.
 const (
 	typeHello    = 1
 	typeWelcome  = 2

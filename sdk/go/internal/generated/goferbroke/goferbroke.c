@@ -9106,6 +9106,7 @@ gb_err gb_reissue_marked(gb_engine *e);
 
 
 
+
 #ifndef GB_ENGINE_SHARED_SUMMARY_H
 #define GB_ENGINE_SHARED_SUMMARY_H
 

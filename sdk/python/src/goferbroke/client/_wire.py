@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The frames of docs/internals/WIRE.md, without I/O."""
+"""The frames of docs/protocol, without I/O."""
 
 import struct
 from typing import NamedTuple
