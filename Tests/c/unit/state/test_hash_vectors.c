@@ -27,10 +27,10 @@ static void check_participant(gb_test *t, gb_map *map, char *line)
 {
     const char *name = next_word(&line);
     gb_participant *participant = state_add(t, map, name, next_number(&line, 10));
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (int lane = 0; lane < GB_LANE_COUNT; lane++) {
         uint64_t version = next_number(&line, 10);
         const gb_deltas deltas = {
-            .lane = lane, .flags = GB_DELTAS_END, .to = version, .version = version};
+            .lane = (uint8_t)lane, .flags = GB_DELTAS_END, .to = version, .version = version};
         gb_apply_result result = {0};
         if (version > 0) {
             expect_ok(gb_map_apply(map, participant, &deltas, 0, &result));
