@@ -22,6 +22,7 @@ class Link:
         self.links = links  # all open links, including this one
         self.writer = writer
         self.peer = cluster.add(hello.name, hello.generation)
+        self.peer.instance = hello.instance
         self.instance = hello.instance
         self.is_dialled = is_dialled
         self.requests = itertools.count(1)
@@ -31,6 +32,7 @@ class Link:
         self.staged: dict[LaneId, Lane] = {}
         self.heard_at = time.monotonic()
         self.heartbeat_at = time.monotonic()
+        self.sent_hash = b""  # in the latest HEARTBEAT
         self.mismatches = 0
         self.deltas_sent = 0
         self.pong = asyncio.Event()
@@ -54,7 +56,8 @@ class Link:
     def send_heartbeat(self) -> None:
         """Rule 4."""
         self.heartbeat_at = time.monotonic()
-        self.send(Type.HEARTBEAT, self.map.hash().to_bytes(8), next(self.requests))
+        self.sent_hash = self.map.hash().to_bytes(8)
+        self.send(Type.HEARTBEAT, self.sent_hash, next(self.requests))
 
     def start_exchange(self) -> None:
         """Rule 5."""
@@ -131,7 +134,7 @@ class Link:
                 raise ProtocolError(Code.UNKNOWN_TYPE, f"unknown frame type {frame.type}")
 
     def on_heartbeat_ack(self, payload: bytes) -> None:
-        is_equal = payload in (b"", self.map.hash().to_bytes(8))
+        is_equal = (payload or self.sent_hash) == self.map.hash().to_bytes(8)
         self.mismatches = 0 if is_equal else self.mismatches + 1
         if self.mismatches == 2:
             self.start_exchange()

@@ -116,8 +116,8 @@ class Member:
             return Notice(Code.TRY_LATER)
         known_generation = self.map.known_generation(hello.name)
         namesake = self.map.find(hello.name, hello.generation)
-        record = namesake.record() if namesake else None
-        if hello.generation < known_generation or (record and record.instance != hello.instance):
+        known_instance = namesake.known_instance() if namesake else None
+        if hello.generation < known_generation or known_instance not in (None, hello.instance):
             return Notice(Code.STALE_GENERATION, known_generation + 1)
         return None
 

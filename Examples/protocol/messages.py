@@ -23,6 +23,7 @@ PULLED = 4
 # Value types
 STRING = 0
 BYTES = 1
+BOOL = 12
 TOMBSTONE = 63
 HAS_TTL = 64
 
@@ -237,6 +238,8 @@ class Entry(NamedTuple):
         if version == previous_version:
             raise ProtocolError(Code.MALFORMED, "the versions of entries must grow")
         value_type = reader.integer(1)
+        if BOOL < value_type & ~HAS_TTL < TOMBSTONE:
+            raise ProtocolError(Code.INVALID_VALUE, "unknown value type")
         key = (reader.sized(), reader.sized())
         expires_at = None
         if value_type & HAS_TTL:

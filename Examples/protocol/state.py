@@ -72,6 +72,7 @@ class Participant:
         self.name = name
         self.generation = generation
         self.lanes = [Lane() for _ in LANES]
+        self.instance: int | None = None  # from a handshake
         self.status: str | None = None  # None until the node record has arrived
         self.departed_at: float | None = None
         self.condemned_by: list[Participant] = []
@@ -82,6 +83,10 @@ class Participant:
     def incarnation(self) -> int:
         record = self.record()
         return record.incarnation if record else 0
+
+    def known_instance(self) -> int | None:
+        record = self.record()
+        return record.instance if record else self.instance
 
     def versions(self) -> Versions:
         return {number: lane.version for number, lane in enumerate(self.lanes) if lane.version}
@@ -163,7 +168,7 @@ class Map:
         return [participant for participant in live if participant.name in names]
 
     def accusations_of(self, accused: Participant) -> dict[Participant, Accusation]:
-        # A verdict outlasts its accuser, so those accusers are asked even if they have left the map.
+        # A death outlasts its accusers, so those accusers are asked even if they have left the map.
         accusers = {*self.participants.values(), *accused.condemned_by} - {accused}
         return {accuser: accusation for accuser in accusers if (accusation := accuser.accusation_of(accused))}
 
@@ -173,10 +178,10 @@ class Map:
         if record is None:
             return
         accusations = self.accusations_of(participant)
-        participant.condemned_by = [accuser for accuser, accusation in accusations.items() if accusation.is_verdict]
+        participant.condemned_by = [accuser for accuser, accusation in accusations.items() if accusation.is_verdict and not is_linked]
         if record.flags & HAS_LEFT:
             status = "left"
-        elif participant.condemned_by and not is_linked:
+        elif participant.condemned_by:
             status = "dead"
         else:
             status = "suspect" if accusations else "alive"

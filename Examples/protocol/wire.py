@@ -40,6 +40,7 @@ class Type(enum.IntEnum):
 
 class Code(enum.IntEnum):
     NORMAL = 0
+    INVALID_VALUE = 11
     WRONG_MAGIC = 100
     WRONG_FRAMING = 101
     UNKNOWN_TYPE = 102

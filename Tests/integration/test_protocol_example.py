@@ -114,6 +114,24 @@ class VectorTests(unittest.TestCase):
         a = messages.Hello.decode(welcome)
         self.assertEqual(participant(a.name, a.generation, messages.decode_digest(syn_ack)[0]).hash(), a.map_hash)
 
+    def test_an_unknown_value_type_is_refused(self):
+        for value_type in (13, 62):
+            entry = messages.Entry((b"app", b"key"), 1, value_type, b"")
+            with self.assertRaises(wire.ProtocolError):
+                messages.Entry.read(wire.Reader(entry.encode(0)), 0)
+
+    def test_a_verdict_outlasts_its_accuser_only_if_the_accused_was_dead(self):
+        for was_linked, status in ((False, "dead"), (True, "alive")):
+            cluster = state.Map(state.Participant(b"me", 1))
+            accused = cluster.add(b"accused", 1)
+            accused.lanes[0].write(state.RECORD_KEY, messages.BYTES, messages.NodeRecord(0, 1, 0, []).encode())
+            verdict = bytes([1, 0, 1, 1])
+            cluster.add(b"accuser", 1).lanes[0].write((b"accuse", b"accused"), messages.BYTES, verdict)
+            cluster.update_status(accused, was_linked)
+            cluster.add(b"accuser", 2)
+            cluster.update_status(accused, is_linked=False)
+            self.assertEqual(accused.status, status)
+
 
 class ClusterTests(Case):
     def start(self, seed, program=EXAMPLE / "member.py", port=0):
