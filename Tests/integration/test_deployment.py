@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Debian package in dist/ under real systemd, and the files of deploy/container under real Docker, in an emulated machine.
 
-RELEASE_0_3_DEB, RELEASE_0_5_DEB and RELEASE_0_6_DEB name the packages of those releases.
+RELEASE_0_3_DEB, RELEASE_0_5_DEB and RELEASE_0_7_DEB name the packages of those releases.
 """
 
 import ipaddress
@@ -78,7 +78,7 @@ class SystemdTests(GuestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.boot({f"0.{minor}.deb": pathlib.Path(os.environ[f"RELEASE_0_{minor}_DEB"]) for minor in (3, 5, 6)})
+        cls.boot({f"0.{minor}.deb": pathlib.Path(os.environ[f"RELEASE_0_{minor}_DEB"]) for minor in (3, 5, 7)})
 
     def setUp(self) -> None:
         self.sh("""
@@ -206,7 +206,7 @@ class SystemdTests(GuestCase):
         """Gives the packages the names that the manual uses, and answers apt's questions with yes."""
         self.sh("""
             rm -f /var/backups/gofer-before-*
-            for deb in today.deb 0.6.deb; do cp $deb gofer_$(dpkg-deb --field $deb Version)_amd64.deb; done
+            for deb in today.deb 0.7.deb; do cp $deb gofer_$(dpkg-deb --field $deb Version)_amd64.deb; done
             echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/yes""")
 
     def install_as_documented(self, page: str, version: str) -> None:
@@ -215,14 +215,14 @@ class SystemdTests(GuestCase):
         self.sh(steps.replace("--members 3", "--members 2").replace("VERSION", version))
         self.soon("gofer members", rf"\nguest .*\b{re.escape(version)}\b")
 
-    def roll_back_to_0_6(self) -> None:
-        self.install_as_documented("docs/operate/ROLL-BACK.md", "0.6.0")
+    def roll_back_to_0_7(self) -> None:
+        self.install_as_documented("docs/operate/ROLL-BACK.md", "0.7.0")
         self.assert_values_are_kept()
         self.wait_for_web()
 
-    def test_the_documented_upgrade_from_0_6_fails_no_request_and_can_be_rolled_back(self) -> None:
+    def test_the_documented_upgrade_from_0_7_fails_no_request_and_can_be_rolled_back(self) -> None:
         self.prepare_apt()
-        self.sh("dpkg --purge gofer; dpkg --install 0.6.deb")
+        self.sh("dpkg --purge gofer; dpkg --install 0.7.deb")
         self.start(WEB + RESTART_GRACE)
         self.sh("gofer wait --service web")
         self.start_peer()
@@ -234,7 +234,7 @@ class SystemdTests(GuestCase):
         self.sh("sort -u /run/test/requests", "^ok$")
         self.sh("grep -v member-leave /run/test/events", status=1)
         self.sh("systemctl stop requests")
-        self.roll_back_to_0_6()
+        self.roll_back_to_0_7()
 
     def test_the_documented_rollback_of_a_first_installation_keeps_a_drain_from_before_a_crash(self) -> None:
         self.prepare_apt()
@@ -243,7 +243,7 @@ class SystemdTests(GuestCase):
         self.start_peer()
         self.sh("gofer services add api=9000; gofer services drain api")
         self.sh(f"kill -KILL {self.unit('MainPID')}")
-        self.roll_back_to_0_6()
+        self.roll_back_to_0_7()
         self.soon("gofer services", r"api .* draining")
 
     def test_the_documented_backup_restores_values_services_and_a_drain(self) -> None:
