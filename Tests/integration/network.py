@@ -16,7 +16,7 @@ import shutil
 import subprocess
 import time
 
-from support import PATIENCE
+from support import PATIENCE, Place, wait_until
 
 _number = itertools.count(1)
 _PATTERN = re.compile(r"gb(\d+)-\d+-\w+")
@@ -31,6 +31,17 @@ def _run(arguments, text=None):
 def _enter(namespace):
     if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) != 0:
         raise OSError(ctypes.get_errno(), f"cannot enter {namespace.name}")
+
+
+@contextlib.contextmanager
+def entered(namespace: str):
+    """Moves the calling thread into a namespace, with the sockets, threads and processes that it creates meanwhile."""
+    with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{namespace}") as target:
+        _enter(target)
+        try:
+            yield
+        finally:
+            _enter(home)
 
 
 def _namespaces():
@@ -115,15 +126,8 @@ class Network:
         """Words before a command that run it in a host; it has the pid that was started, and ends when we do."""
         return ["setpriv", "--pdeathsig", "KILL", "nsenter", f"--net=/run/netns/{self.namespace(host)}", "--"]
 
-    @contextlib.contextmanager
     def entered(self, host):
-        """Moves the calling thread into a host, with the sockets, threads and processes that it creates meanwhile."""
-        with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{self.namespace(host)}") as target:
-            _enter(target)
-            try:
-                yield
-            finally:
-                _enter(home)
+        return entered(self.namespace(host))
 
     def close(self):
         """Processes in the hosts are ended before; a namespace lives as long as one runs in it."""
@@ -137,6 +141,20 @@ class Network:
 
     def _inside_switch(self):
         return ["nsenter", f"--net=/run/netns/{self.switch}", "--"]
+
+    def add_delayed_wire(self, place: Place, one: str, other: str, delay: str) -> None:
+        """Makes two devices in the switch that are the ends of a wire. It needs the package vde2, because not every kernel has netem.
+
+        `delay` is in milliseconds for each direction. "20+2" varies it by up to 2 ms, and the frames stay in order.
+        """
+        inside = ["setpriv", "--pdeathsig", "KILL", *self._inside_switch()]
+        for end in (one, other):
+            _run([*inside, "ip", "tuntap", "add", end, "mode", "tap"])
+        hub = place.folder / f"hub-{one}"
+        # Both programs end when their input closes.
+        place.run([*inside, "vde_switch", "--hub", "--tap", one, "--sock", str(hub)], stdin=subprocess.PIPE)
+        wait_until((hub / "ctl").exists, "the hub has started")
+        place.run([*inside, "wirefilter", "-v", f"{hub}:tap://{other}", "-d", delay], stdin=subprocess.PIPE)
 
     # What is dropped
 

@@ -50,15 +50,9 @@ class SlowLink:
             self.run_in_switch(f"tc qdisc add dev {end} root tbf rate 10mbit burst 32k latency 100ms")
 
     def make_delayed_wire(self) -> None:
-        """Not every kernel has netem. Both programs end when their input closes."""
         if shutil.which("wirefilter") is None:
             self.skipTest("a delay needs the package vde2")
-        for end in ENDS:
-            self.run_in_switch(f"ip tuntap add {end} mode tap")
-        hub = self.place.folder / "hub"
-        self.place.run(self.in_switch(f"vde_switch --hub --tap there --sock {hub}"), stdin=subprocess.PIPE)
-        wait_until((hub / "ctl").exists, "the hub has started")
-        self.place.run(self.in_switch(f"wirefilter -v {hub}:tap://back -d {self.round_trip_ms // 2}"), stdin=subprocess.PIPE)
+        self.network.add_delayed_wire(self.place, *ENDS, delay=str(self.round_trip_ms // 2))
 
     def megabytes_crossed(self) -> float:
         devices = json.loads(self.run_in_switch("ip -json -stats link show"))
