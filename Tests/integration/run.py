@@ -57,7 +57,7 @@ def has_own_stage(module):
     apart += ("test_consul_wakes", "test_consul_watches")
     apart += ("test_bindings", "test_growth", "test_long_use", "test_ten_thousand")
     apart += ("test_consul_dns", "test_consul_cluster")
-    apart += ("test_applications", "test_neighbour", "test_sick_member")
+    apart += ("test_applications", "test_neighbour", "test_regions", "test_sick_member")
     return module in apart or module.startswith("test_tls_")
 
 

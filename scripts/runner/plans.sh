@@ -20,7 +20,7 @@ readonly ci_plan=(
 readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 go-programs newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
      dns-load catalog-load shared-load event-load slow-link sick-member service-recipes large-cluster thousand ten-thousand soak
-     long-use'
+     long-use regions'
     'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
      standard kubernetes kubernetes-shop'
 )
@@ -108,6 +108,7 @@ needs planted          ''                       "$swift_packages"
 needs file-spread      gofer                    "$namespace_packages"
 needs backend-folder   gofer                    "$namespace_packages"
 needs slow-link        gofer                    "$namespace_packages openssl vde2"
+needs regions          gofer                    "$namespace_packages iputils-ping vde2"
 needs sick-member      gofer                    "$namespace_packages $browser_packages bind9-dnsutils bindfs libfaketime"
 needs shared-load      gofer                    python3
 needs event-load       c-build                  redis-server

@@ -70,6 +70,15 @@ stage_file-spread() { integration_tests test_file_spread; }
 # Imports and a cut between two zones that share a link of 10 Mbit/s. It measures time, so it runs alone, and only in a long run.
 stage_slow-link() { integration_tests test_slow_link; }
 
+# Three regions with delay and loss, beside Serf. It measures time, so it runs alone, and only in a long run.
+# Its log has the tables of docs/operate/REGIONS.md.
+stage_regions() {
+    local status=0
+    integration_tests test_regions.ComparisonTests || status=1
+    in_parallel integration_tests test_regions.{OutageTests,CopyTests,CloudTests} || status=1
+    return $status
+}
+
 # A handler keeps a folder of backends through a burst, a restart, a partition and a rolling restart. Only in a long run.
 stage_backend-folder() { integration_tests test_backend_folder; }
 
