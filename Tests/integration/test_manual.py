@@ -190,6 +190,7 @@ class ServiceCase(ShellCase):
         self.check(f"gofer services add a1=7000 {'a' * 50}{{2..300}}=7000", [])
         self.check("test $(wc -c < /var/lib/gofer/services) -gt 16384 && gofer services drain a1", [])
         self.check("stop_node KILL; test -e /var/lib/gofer/services.journal", [])
+        self.check("touch gofer_VERSION_amd64.deb", [])
         self.follow("docs/operate/ROLL-BACK.md")
         self.assert_is_rolled_back(version)
 
@@ -255,7 +256,7 @@ class OperationTests(ServiceCase):
 
     def test_undoing_a_delete(self):
         from_archive, write, read, save, from_listing = commands_of(UNDO, with_scripts=True)
-        self.check("gofer shared set flags sale true --type bool && gofer shared set flags other on", [])
+        self.check("gofer shared set flags sale on && gofer shared set flags other on", [])
         self.follow(BACKUP)
         self.check(*save)
         for select in (from_archive, from_listing):
@@ -272,12 +273,12 @@ class OperationTests(ServiceCase):
         for command in basics:
             self.check(*command)
         self.log_in(3)
-        self.check("gofer shared get flags sale", ["true"])
+        self.check("gofer shared get flags sale", ["on"])
         self.network.split([1, 2], [3])
         self.log_in(1)
         self.check(*with_majority)
         self.log_in(3)
-        self.check("gofer shared get flags sale", ["true"])
+        self.check("gofer shared get flags sale", ["on"])
         self.assertEqual(self.execute(with_majority[0])[0], 1)
         self.check(*read)
         self.check("gofer members | grep -c '^web-[12] *dead'", ["2"])
@@ -288,9 +289,9 @@ class OperationTests(ServiceCase):
             self.check("gofer wait --members 3 --synced", [])
             self.check(*read)
 
-        self.check("gofer shared set flags sale true --type bool --wait all && gofer leave", [])
+        self.check("gofer shared set flags sale on --wait all && gofer leave", [])
         self.log_in(2)
-        self.check("gofer shared get flags sale", ["true"])
+        self.check("gofer shared get flags sale", ["on"])
 
     def test_a_host_without_the_package(self):
         self.check("systemctl stop gofer && cp -p /etc/gofer/cluster.key .", [])

@@ -76,7 +76,7 @@ class AnyNodeTests(ReadmeClusterCase):
     def make_archive(self):
         """A backup from the past, by a node of another cluster."""
         self.check("gofer node --name old --cluster old --node-port 8090 --seed localhost:8090 --data-directory old > old.log &", [])
-        self.check("gofer wait --synced --node old && gofer shared set flags sale true --type bool --node old", [])
+        self.check("gofer wait --synced --node old && gofer shared set flags sale on --node old", [])
         self.check("gofer backup gofer.tar --node old && gofer leave --node old", [])
 
     def follow(self, page):
