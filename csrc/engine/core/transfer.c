@@ -299,6 +299,15 @@ uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer *peer, gb_lane lane)
     return next_source;
 }
 
+void gb_transfer_on_progress(gb_engine *e, const gb_peer *peer, gb_lane lane)
+{
+    uint64_t source = gb_transfer_source(peer, lane);
+    gb_link *link = source == 0 ? NULL : link_find(e, source);
+    if (link != NULL) {
+        link->pull.progress_at = e->now;
+    }
+}
+
 void gb_transfer_on_stall(const gb_engine *e, gb_link *link)
 {
     GB_ASSERT(link->pull.pull_count == 0);

@@ -87,12 +87,10 @@ bool gb_transfer_on_reset(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane la
 /* The pull or reset is complete, or was given up. Returns the id of a link that has offered more
  * meanwhile, or 0. */
 uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer *peer, gb_lane lane);
-/* A lane has advanced by a frame from `link`, which is its source. Duplicates and frames with a gap
- * are no progress, so they cannot hide a stall. */
-static inline void gb_transfer_on_progress(const gb_engine *e, gb_link *link)
-{
-    link->pull.progress_at = e->now;
-}
+/* A lane has advanced by a frame from its source, or by one that a former source had in flight.
+ * Those can delay the source's answer if this node's own link is slow. Duplicates and frames with a
+ * gap are no progress, so they cannot hide a stall. */
+void gb_transfer_on_progress(gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* The link's pulls have stalled, and all of them have been ended. */
 void gb_transfer_on_stall(const gb_engine *e, gb_link *link);
 /* The link's peer has `version`, and a transfer up to it is unfinished or deferred. */

@@ -227,8 +227,8 @@ static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_o
     bool is_end = (deltas.flags & GB_DELTAS_END) != 0;
     switch (err) {
     case GB_OK:
-        if (is_source(link, peer, lane)) {
-            gb_transfer_on_progress(e, link);
+        if (is_source(link, peer, lane) || (deltas.flags & GB_DELTAS_PULLED) != 0) {
+            gb_transfer_on_progress(e, peer, lane);
         }
         /* Steady small updates are no progress of a transfer. */
         if (lane == GB_LANE_SYSTEM && e->timeline.checks != CHECKS_DONE &&

@@ -12822,10 +12822,8 @@ bool gb_transfer_on_reset(gb_engine *e, gb_link__link *link, gb_peer__peer *peer
 uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 
-static inline void gb_transfer_on_progress(const gb_engine *e, gb_link__link *link)
-{
-    link->pull.progress_at = e->now;
-}
+
+void gb_transfer_on_progress(gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
 void gb_transfer_on_stall(const gb_engine *e, gb_link__link *link);
 
@@ -31992,8 +31990,6 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -32197,6 +32193,8 @@ void feed_deinit(gb_engine *e, gb_link__link *link)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/name_index.c"
 
@@ -33852,6 +33850,15 @@ uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer__peer *peer, gb_lane la
     enter__transfer(transfer, is_goal_open__transfer(e, peer, lane) ? TRANSFER_AWAITING : TRANSFER_IDLE);
     free_if_unused__transfer(e, peer);
     return next_source;
+}
+
+void gb_transfer_on_progress(gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    uint64_t source = gb_transfer_source(peer, lane);
+    gb_link__link *link = source == 0 ? NULL : link_find(e, source);
+    if (link != NULL) {
+        link->pull.progress_at = e->now;
+    }
 }
 
 void gb_transfer_on_stall(const gb_engine *e, gb_link__link *link)
@@ -47747,8 +47754,8 @@ static void apply_frame__apply(gb_engine *e, gb_link__link *link, const gb_frame
     bool is_end = (deltas.flags & GB_DELTAS_END) != 0;
     switch (err) {
     case GB_OK:
-        if (is_source__apply(link, peer, lane)) {
-            gb_transfer_on_progress(e, link);
+        if (is_source__apply(link, peer, lane) || (deltas.flags & GB_DELTAS_PULLED) != 0) {
+            gb_transfer_on_progress(e, peer, lane);
         }
 
         if (lane == GB_LANE_SYSTEM && e->timeline.checks != CHECKS_DONE &&
