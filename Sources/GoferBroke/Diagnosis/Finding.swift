@@ -179,7 +179,8 @@ package struct Finding: Encodable, Equatable, Sendable {
         code: "no_connection",
         severity: .critical,
         summary: "two nodes cannot connect in either direction, as when a link drops all packets one way or both ways",
-        advice: "check the routes and firewalls in both directions, and allow TCP to both addresses"
+        advice: "check the routes and firewalls in both directions, and allow TCP to both addresses; if both nodes are behind one NAT, "
+            + "also advertise their private addresses (--advertise)"
     )
     static let tlsKeysDiffer = Finding(
         code: "tls_keys_differ",
