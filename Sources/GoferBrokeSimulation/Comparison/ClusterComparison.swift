@@ -134,6 +134,8 @@ struct ClusterComparison {
     }
 
     private func compareProblems() {
+        // A new node that is alone counts the seeds that are gone, so its operator gets the same advice.
+        self.new.followAdvice()
         self.require(self.aged.problems(), equalTo: self.new.problems(), "problems", .membership)
     }
 

@@ -10,7 +10,9 @@ extension Simulation {
     /// All join through `contact` before they get their seeds, because those may be gone.
     func makeNewCluster(through contact: NodePlace) -> Simulation {
         var options = self.options
-        options.cluster = self.configuration(at: contact)
+        // A file sets every key. Without one, each member keeps its own settings for the keys that nobody has set.
+        let hasFile = self.running.contains(where: \.hasConfigurationFile)
+        if hasFile { options.cluster = self.configuration(at: contact) }
         let new = Simulation(options)
         new.trace = self.trace.map { trace in { time, line in trace(time, "new cluster: \(line)") } }
         for place in self.places {
@@ -28,6 +30,7 @@ extension Simulation {
             new.start(new.places[Int(model.slot)], Start(like: model, seeds: model === contact ? [] : [contact.slot], keepsData: false))
             new.run(for: .milliseconds(50))
         }
+        if !hasFile { self.copyConfiguration(of: contact, to: new) }
         new.requireAgreement()
         for model in self.running {
             let place = new.places[Int(model.slot)]
@@ -37,6 +40,19 @@ extension Simulation {
         new.onStart = nil
         if self.running.contains(where: \.hasDirectory) { self.copySharedValues(of: contact, to: new) }
         return new
+    }
+
+    private func copyConfiguration(of model: NodePlace, to new: Simulation) {
+        let place = new.places[Int(model.slot)]
+        let entries = model.engine?.configuration.entries ?? [:]
+        for (key, value) in entries.sorted(by: { $0.key < $1.key }) where key.hasPrefix("Cluster.") {
+            do throws(GoferBrokeError) {
+                try place.engine?.setConfiguration((key, value.text), now: place.clock(new.now))
+            } catch {
+                new.violate(.write, at: place, "\(error)")
+            }
+        }
+        new.settle(place)
     }
 
     /// The time of a restart depends on the keys. Each key orders its holders, and a holder without a data directory misses its turn.

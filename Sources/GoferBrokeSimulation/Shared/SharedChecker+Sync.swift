@@ -23,8 +23,10 @@ extension SharedChecker {
             return member.link != nil && member.generation == source.process.generations.last
         }
         for source in linked {
-            let shortfalls = source.values.compactMap { self.shortfall(from: $0, at: process) }
-            self.count("checked_synced_values", source.values.count)
+            // A source cannot pass on a value that it has deleted and purged since.
+            let available = source.values.filter { !self.mayBePurged($0, at: source.process) }
+            let shortfalls = available.compactMap { self.shortfall(from: $0, at: process) }
+            self.count("checked_synced_values", available.count)
             guard let first = shortfalls.first else { continue }
             let share = "\(shortfalls.count) of the \(source.values.count) values that \(source.process.place.name) had"
             return self.report(.sync, at: process, "is synced without \(share) when it started: it \(first)")
