@@ -116,7 +116,7 @@ class Isolated(Case):
 
     def shell(self, line, **variables):
         """Runs a command line of a page, and returns its output."""
-        environment = self.place.environment | variables | {"PATH": f"{os.path.dirname(GOFER)}:{os.environ['PATH']}"}
+        environment = self.place.environment | variables | {"PATH": f"{os.path.dirname(GOFER)}:{self.place.environment['PATH']}"}
         return subprocess.check_output(["sh", "-c", line], env=environment, text=True, timeout=PATIENCE)
 
 
