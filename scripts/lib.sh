@@ -21,9 +21,10 @@ plain_options=(--scratch-path "$plain_scratch" --disable-build-manifest-caching 
     -Xswiftc -Xfrontend -Xswiftc -disable-llvm-verify)
 # What is shipped is optimised, and has Swift's runtime linked in. With a section for each function, the linker can order them.
 package_scratch="$root/.build-package"
+# -internalize-at-link lets the linker drop public functions that nothing calls.
 package_options=(-c release --scratch-path "$package_scratch" --disable-build-manifest-caching --disable-index-store -debug-info-format none
     --static-swift-stdlib -Xcc -fstack-protector-strong -Xcc -D_FORTIFY_SOURCE=2
-    -Xswiftc -Xfrontend -Xswiftc -function-sections -Xswiftc -use-ld=lld)
+    -Xswiftc -Xfrontend -Xswiftc -function-sections -Xswiftc -Xfrontend -Xswiftc -internalize-at-link -Xswiftc -use-ld=lld)
 tested_swift=6.3
 c_scratch="$root/.build-c"
 lint_scratch="$root/.build-lint"
