@@ -81,7 +81,7 @@ class Cluster:
     ready = b""  # told by a node that others can join
     joined = b""  # pattern, told of each member that a node learns of; its group is the name
 
-    def __init__(self, count, folder):
+    def __init__(self, count: int, folder: pathlib.Path) -> None:
         folder.mkdir()
         self.folder = folder
         self.tails = None  # for each descriptor, the last bytes read, in case a value is split between two reads

@@ -20,6 +20,7 @@ def request(node: Node, **message: str) -> bytes:
 class Gofer(Cluster):
     name = "gofer"
     is_ours = True
+    executable: str = GOFER
     ready = b"node listens"
     joined = rb"member joined .*member=(\S+)"
 
@@ -31,7 +32,7 @@ class Gofer(Cluster):
         build = "Swift runtime in shared libraries" if "libswiftCore" in libraries else "Swift runtime linked in"
         return f"{number} ({build}; SHA-256 {hashlib.sha256(pathlib.Path(GOFER).read_bytes()).hexdigest()[:12]})"
 
-    def command(self, node):
+    def command(self, node: Node) -> list[str]:
         door = ["--client-socket", str(node.folder / "socket")]
         return [GOFER, "node", "--name", node.name, "--node-ip", node.address, "--seed", self.nodes[0].address + ":8081", *door]
 

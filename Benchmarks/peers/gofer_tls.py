@@ -6,7 +6,6 @@ import subprocess
 
 from cluster import Node
 from gofer import Gofer
-from support import GOFER
 
 
 class GoferTLS(Gofer):
@@ -21,7 +20,7 @@ class GoferTLS(Gofer):
             self.preload(node)
 
     def cert(self, *words: str) -> None:
-        subprocess.run([GOFER, "cert", *words, "--dir", self.authority], stdout=subprocess.DEVNULL, check=True)
+        subprocess.run([self.executable, "cert", *words, "--dir", self.authority], stdout=subprocess.DEVNULL, check=True)
 
     def preload(self, node: Node) -> None:
         self.cert("issue", node.name)

@@ -36,7 +36,8 @@ declarations by all nodes. Each cell is a single trial.
 Versions: {versions}.
 
 **All members write.** One cluster runs at a time. Each node writes at its own moments, 0.9 to 1.1 s apart. The updates of
-{periods} periods of {load_seconds} s are counted, and the nodes also write for {margin} s before and after them. CPU time and bytes are the median period's.
+{periods} periods of {load_seconds} s are counted, and the nodes also write for {margin} s before and after them.
+CPU time and bytes are those of the median period.
 
 - **CPU time** is that of all node processes, with the kernel's share, divided by the delivered updates. It includes failure
   detection and the output to the client. It leaves out the client, which is the benchmark's loop.
