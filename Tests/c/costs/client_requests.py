@@ -25,13 +25,20 @@ SCENARIOS = {
 }
 
 
+def connect(socket):
+    """The socket's file exists a moment before the node listens."""
+    try:
+        return Client(str(socket))
+    except (FileNotFoundError, ConnectionRefusedError):
+        return None
+
+
 @contextlib.contextmanager
 def running(program, socket, *flags):
     options = ["node", "--name", socket.stem, "--node-ip", "127.0.0.1", "--node-port", "0", "--client-socket", socket]
     with subprocess.Popen([*program, *options, *flags], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as node:
         try:
-            wait_until(socket.exists, f"{socket.stem} has started")
-            with Client(str(socket)) as client:
+            with wait_until(lambda: connect(socket), f"{socket.stem} listens") as client:
                 yield client
         finally:
             node.send_signal(signal.SIGINT)
