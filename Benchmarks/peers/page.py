@@ -42,7 +42,7 @@ encodes an update before the clock starts, and only searches the received bytes.
 | writes | pipelined writes | nothing | {busy[writes]} |
 | speed | update, killed process, late joiner, in this order | nothing, not even an idle cluster | {busy[speed]} |
 | idle | traffic, CPU, memory, then frozen process | the other products' clusters of the same size | {busy[idle]} |
-| partition | healed partition | both sizes of three or four products, each on its own schedule | {busy[partition]} |
+| partition | healed partition | up to 16 nodes, the other products' clusters, each on its own schedule; else nothing | {busy[partition]} |
 
 - **An update is heard by all others**: a random node is asked to spread an 11-byte text, and the time runs until the
   last other node has delivered it to its client. Only gofer also keeps this update as state.
