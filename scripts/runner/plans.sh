@@ -49,7 +49,7 @@ needs swift-test       swift-build              'openssl elfutils'
 needs swift-quick      ''                       "$swift_packages openssl elfutils"
 needs generated        ''                       python3
 needs swarms           swift-build              ''
-needs processes        swift-build              "$namespace_packages bind9-dnsutils procps"
+needs processes        swift-build              "$namespace_packages bind9-dnsutils curl procps"
 
 # scripts/test ci
 needs gofer            ''                       "$swift_packages"
