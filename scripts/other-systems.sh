@@ -16,6 +16,7 @@ bind9-dnsutils   bind          bind-utils         command -v dig
 binutils         -             binutils           command -v strip
 clang-format     clang-format  clang-tools-extra  command -v clang-format
 cmake            cmake         cmake              command -v cmake
+curl             curl          curl               command -v curl
 elfutils         -             elfutils           command -v eu-stack
 gcc              -             gcc                command -v gcc
 golang-go        go            golang             command -v go
