@@ -74,10 +74,15 @@ stage_swift-simulations() { GB_TEST_PATIENCE=300 swift_tests "$plain_scratch/rel
 stage_swift-real-nodes() { swift_tests "$plain_scratch/release" --filter "($simulation_tests).*[Rr]ealNode"; }
 
 # Without the 64 nodes on one loop: they share the threads that the other tests have, and take minutes there.
+# The 260 nodes get a process of their own. Once another test has set a metrics backend, their readings starve all tests.
 stage_swift-tsan() {
     export TSAN_OPTIONS=halt_on_error=1
     local options=(--sanitize=thread --disable-build-manifest-caching --scratch-path "$root/.build-tsan" -j "$jobs")
-    build_swift --build-tests "${options[@]}" && swift_tests "$root/.build-tsan/debug" --filter GoferBrokeTests --skip sixtyFourNodes
+    local status=0
+    build_swift --build-tests "${options[@]}" || return 1
+    swift_tests "$root/.build-tsan/debug" --filter GoferBrokeTests --skip 'sixtyFourNodes|EventThreadTests' || status=1
+    swift_tests "$root/.build-tsan/debug" --filter EventThreadTests || status=1
+    return $status
 }
 
 stage_gofer() { [ -n "${GOFER:-}" ] || build_swift -c release --product gofer "${swift_options[@]}"; }
