@@ -125,7 +125,7 @@ needs consul-migration gofer                    "$namespace_packages bind9-dnsut
 needs hummingbird      gofer                    python3
 needs applications     ''                       "$swift_packages $namespace_packages $browser_packages"
 needs neighbour        gofer                    python3
-needs languages        'gofer c-build'          'python3 bindgen g++ libasio-dev librust-tokio-dev php-cli'
+needs languages        'gofer c-build'          'python3 bindgen g++ libasio-dev libclang-dev librust-tokio-dev php-cli'
 needs shop             gofer                    "$namespace_packages golang-go pip:gunicorn"
 needs docs             swift-build              python3
 needs release-install  gofer                    "$core_packages $namespace_packages debootstrap gcc golang-go make python3-dev python3-venv"
